@@ -33,7 +33,9 @@ type Node struct {
 	tenantModes *tenantModes
 	// hadReplicas is lifecycle.Readiness.HadAll.
 	hadReplicas atomic.Bool
-	former      formerShards
+	// firstLeaderAt is when readiness first found a leader of the system shard.
+	firstLeaderAt atomic.Pointer[time.Time]
+	former        formerShards
 	// survival is what the metrics last found, nil at first.
 	survival atomic.Pointer[survival]
 	// hub is nil until the member's role is decided.

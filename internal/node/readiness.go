@@ -20,8 +20,20 @@ func (n *Node) readiness(replicas []kv.ShardStatus) *lifecycle.Readiness {
 	return &lifecycle.Readiness{
 		Self: n.self.ID, Replicas: replicas, MapConfirmed: n.mapKeeper.confirmed.Load(),
 		Map: n.shards.Map(), HasLeader: n.Standing().Leader != 0, HadAll: n.hadReplicas.Load(),
-		IsNew: n.newShards.has,
+		IsNew: n.newShards.has, TenantsOverdue: n.areTenantsOverdue(),
 	}
+}
+
+// tenantsGrace is how long a starting node waits for the leaders of tenants, once the system shard
+// has one.
+const tenantsGrace = 10 * time.Second
+
+func (n *Node) areTenantsOverdue() bool {
+	if n.Standing().Leader == 0 {
+		return false
+	}
+	n.firstLeaderAt.CompareAndSwap(nil, new(time.Now()))
+	return time.Since(*n.firstLeaderAt.Load()) > tenantsGrace
 }
 
 // notReady returns what the node waits for, "" if it is ready. joining is true if it lacks data.

@@ -22,6 +22,8 @@ type Readiness struct {
 	HasLeader bool
 	// HadAll is true if a Verdict since the start has had HasAll.
 	HadAll bool
+	// TenantsOverdue is true once the tenants have had time to elect leaders after the start.
+	TenantsOverdue bool
 	// IsNew reports whether a shard was split off, or a tenant added, a moment ago.
 	IsNew func(kv.ShardID) bool
 }
@@ -51,6 +53,7 @@ func (r *Readiness) Check() Verdict {
 		hasKeys = hasKeys || id != kv.SystemShard
 		switch st, ok := here[id]; {
 		case r.HadAll && (!ok || st.Joining || st.Leader == 0 && r.IsNew(id)):
+		case ok && r.ignoresTenant(st):
 		case ok && st.Leader == 0:
 			leaderless = append(leaderless, id)
 		case !ok || st.Joining:
@@ -81,6 +84,13 @@ func (r *Readiness) Check() Verdict {
 		Waiting: strings.Join(reasons, "; "), Joining: len(incomplete) > 0,
 		HasAll: isCurrent && hasKeys && len(incomplete)+len(leaderless) == 0,
 	}
+}
+
+// ignoresTenant reports whether a replica is of a tenant that is down, and the node does not wait
+// for it. Load balancers would otherwise keep all other tenants from the node.
+func (r *Readiness) ignoresTenant(st *kv.ShardStatus) bool {
+	return st.ID.IsTenant() && (r.HadAll || r.TenantsOverdue) && st.Applied > 0 &&
+		(st.Leader == 0 || silentMajority(st.Replicas))
 }
 
 // LacksReplicas reports whether the node has fewer replicas than the map gives it. With HadAll,

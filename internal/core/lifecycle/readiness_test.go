@@ -21,6 +21,16 @@ func TestReadiness(t *testing.T) {
 	at := []byte("\xff")
 	plansSplit := func(r *Readiness) { r.Map.Shards[1].Split = &placement.Split{At: at, Child: 3} }
 	hasSplit := func(r *Readiness) { r.Replicas[2].End = at }
+	overdue := func(r *Readiness) { r.TenantsOverdue = true }
+	tenant := func(st kv.ShardStatus) change {
+		return func(r *Readiness) {
+			st.ID = kv.FirstTenant
+			r.Map.Tenants = []placement.Shard{{ID: st.ID, Nodes: []kv.NodeID{1}}}
+			r.Replicas = append(r.Replicas, st)
+		}
+	}
+	down, empty := tenant(kv.ShardStatus{Applied: 9}), tenant(kv.ShardStatus{Joining: true})
+	behind := tenant(kv.ShardStatus{Applied: 9, Leader: 2, Joining: true})
 	for name, c := range map[string]struct {
 		changes       []change
 		waiting       string
@@ -36,6 +46,11 @@ func TestReadiness(t *testing.T) {
 		"map is confirmed":  {[]change{noSystem, confirmed}, "", true, false},
 		"split is planned":  {[]change{plansSplit}, "", true, false},
 		"map lacks a child": {[]change{plansSplit, hasSplit}, "the data of shard 3", false, false},
+		"tenant elects":     {[]change{down}, "leaders of shard 1000001", false, false},
+		"tenant stays down": {[]change{down, overdue}, "", true, false},
+		"tenant goes down":  {[]change{down, hadAll}, "", true, false},
+		"tenant is empty":   {[]change{empty, overdue}, "shard 1000001", false, false},
+		"tenant is behind":  {[]change{behind, overdue}, "data of shard 1000001", false, false},
 	} {
 		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1}.Build()
 		if err != nil {
