@@ -65,7 +65,7 @@ func translate(endpoint string, err error, isWrite bool) error {
 	case needsSignIn(err, false) || is(err, rpctypes.ErrGRPCAuthFailed):
 		sentinel = kv.ErrNotReady // it is not the fault of this cluster's client
 		text += "; --follow-user or --follow-cert must name a user with the role root, or a " +
-			"tenant's own user"
+			"tenant's own user; a tenant with a prefix needs root and --follow-tenant"
 	case !isWrite && strings.Contains(text, "error reading server preface"):
 		text += "; if it has TLS, give https:// and the certificates that it needs"
 	case status.Code(err) == codes.InvalidArgument:

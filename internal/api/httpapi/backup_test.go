@@ -34,7 +34,8 @@ func newBackups(t *testing.T, n online.Node, store kv.Store, users *auth.Keeper)
 // backupHost has tenants that can be restored, as long as they are empty.
 type backupHost struct {
 	fakehost.Host
-	isBroken atomic.Bool
+	isBroken  atomic.Bool
+	followers fakeFollowers
 }
 
 func (h *backupHost) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
@@ -68,7 +69,8 @@ func newBackupServer(t *testing.T) (string, *backupHost) {
 	}
 	guard := auth.NewGuard(host, users)
 	server := httptest.NewServer(httpapi.New(guard, httpapi.Options{
-		Users: users, Versions: host, Backups: newBackups(t, host, guard, users),
+		Users: users, Versions: host, Followers: &host.followers,
+		Backups: newBackups(t, host, guard, users),
 	}))
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String(), host

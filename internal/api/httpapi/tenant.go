@@ -127,6 +127,9 @@ func (a *tenantAPI) deleteTenant(w http.ResponseWriter, r *http.Request) error {
 	if err = cmp.Or(err, requireEmpty(w, r)); err != nil {
 		return err
 	}
+	if err := a.checkNotPromoting(r.Context(), name); err != nil {
+		return err
+	}
 	if err := a.users.DeleteTenant(r.Context(), name); err != nil {
 		return err
 	}

@@ -61,3 +61,25 @@ func (a *api) addFollowing(ctx context.Context, tenants []kvjson.Tenant) {
 		}
 	}
 }
+
+// checkNotPromoting refuses the deletion of a tenant whose source would stay fenced. It leaves all
+// other refusals to the deletion, which audits them.
+func (a *tenantAPI) checkNotPromoting(ctx context.Context, name string) error {
+	tables, _ := a.users.Tables(ctx, nil)
+	if tables == nil || a.followers == nil {
+		return nil
+	}
+	entry, _ := tables.Tenant(name)
+	if st := a.followers.FollowStatuses(ctx)[entry.Shard]; st == nil || st.State != kv.Promoting {
+		return nil
+	}
+	// Without a leader it has another state here. It can't cancel then, and may be deleted.
+	tenants, _ := a.describeTenants(ctx, "")
+	for i := range tenants {
+		if t := &tenants[i]; t.Name == name && t.State == string(kv.Promoting) {
+			return kv.Invalid("the tenant is being promoted, and its source would stay fenced; "+
+				"wait, or run miruvor tenant promote %s --cancel", name)
+		}
+	}
+	return nil
+}
