@@ -98,7 +98,7 @@ type TenantTotals struct {
 	Keys   int64 `json:"keys"`
 	Leases int64 `json:"leases"`
 	// Omitted tenants are listed with the users, but have no section: they were deleted meanwhile,
-	// or had yet to copy the cluster that they follow.
+	// had no leader, or had yet to copy the cluster that they follow.
 	Omitted int `json:"omitted,omitempty"`
 }
 

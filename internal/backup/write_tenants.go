@@ -42,21 +42,44 @@ func (j *job) tenants(ctx context.Context, listed []auth.Tenant) error {
 	byShard := func(a, b auth.Tenant) int { return cmp.Compare(a.Shard, b.Shard) }
 	listed = slices.SortedFunc(slices.Values(listed), byShard)
 	j.shards, _ = j.opts.Tenants.TenantShards(ctx, false) // else openTenant asks again
+	// A failure takes long, so the first one finds all of these.
+	var leaderless map[kv.ShardID]bool
 	for some := range slices.Chunk(listed, aheadTenants) {
 		for i, small := range j.readAhead(ctx, some) {
-			var err error
+			err := kv.ErrNoLeader
 			if small != nil {
 				err = j.writeSmall(small)
-			} else {
-				err = j.tenant(ctx, some[i])
+			} else if !leaderless[some[i].Shard] {
+				if err = j.tenant(ctx, some[i]); isUnavailable(err) {
+					leaderless = j.findLeaderless(ctx)
+				}
 			}
-			if err != nil {
+			if isUnavailable(err) && leaderless[some[i].Shard] {
+				j.opts.Leaderless(some[i].Name)
+			} else if err != nil {
 				// Not wrapped: callers would start the whole backup again after a compaction.
 				return fmt.Errorf("tenant %q: %v", some[i].Name, err)
 			}
 		}
 	}
 	return nil
+}
+
+func isUnavailable(err error) bool {
+	return errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) ||
+		errors.Is(err, kv.ErrNotReady)
+}
+
+// findLeaderless returns the tenants that may be omitted. A node that is cut off finds none.
+func (j *job) findLeaderless(ctx context.Context) map[kv.ShardID]bool {
+	found := map[kv.ShardID]bool{}
+	if j.opts.Leaderless != nil {
+		shards, _ := j.opts.Tenants.TenantShards(ctx, true)
+		for i := range shards {
+			found[shards[i].ID] = shards[i].State.Shard.Leader == 0
+		}
+	}
+	return found
 }
 
 // tenant writes one tenant. If that is restored meanwhile, it continues with the new shard.

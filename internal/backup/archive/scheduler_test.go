@@ -68,6 +68,8 @@ type cluster struct {
 	scheduler *Scheduler
 	// other is what the other node tells, nil if there is none.
 	other atomic.Pointer[kv.StatusAnswer]
+	// hasTenant adds a tenant without a leader.
+	hasTenant atomic.Bool
 }
 
 // Statuses implements Cluster.

@@ -10,9 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/pace"
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -218,27 +216,28 @@ func testFewDeletions(t *testing.T) {
 }
 
 // Ten tenants share their blob files, and one is deleted.
-func TestDeletedTenantFreesSharedFiles(t *testing.T) { synctest.Test(t, testDeletedTenant) }
-
-func testDeletedTenant(t *testing.T) {
-	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 4 << 20})
-	defer e.Close()
-	rng, value := rand.NewChaCha8([32]byte{1}), make([]byte, 16<<10)
-	for i := range 1000 {
-		_, _ = rng.Read(value)
-		b, tenant := e.NewBatch(), kv.FirstTenant+kv.ShardID(i%10)
-		noError(t, b.Set(keyspace.ToTenant(nil, tenant, benchKey(i, 7)), value))
+func TestDeletedTenantFreesSharedFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 4 << 20})
+		defer e.Close()
+		tenant := func(id int) []byte { return []byte{versionSpace, 0, 0, 0x80 | byte(id)} }
+		rng, value := rand.NewChaCha8([32]byte{1}), make([]byte, 16<<10)
+		for i := range 1000 {
+			_, _ = rng.Read(value)
+			b := e.NewBatch()
+			noError(t, b.Set(append(tenant(i%10), benchKey(i, 7)[1:]...), value))
+			noError(t, b.Commit())
+		}
+		noError(t, e.Flush())
+		noError(t, e.compact(engine.Everything, false))
+		before := e.db.Metrics().BlobFiles.LiveSize
+		b, span := e.NewBatch(), engine.Span{Start: tenant(3), End: tenant(4)}
+		noError(t, b.DeleteRange(span.Start, span.End))
 		noError(t, b.Commit())
-	}
-	noError(t, e.Flush())
-	noError(t, e.compact(engine.Everything, false))
-	before := e.db.Metrics().BlobFiles.LiveSize
-	b, span := e.NewBatch(), engine.Span(keyspace.StoredVersionSpan(kv.FirstTenant+3, kv.Range{}))
-	noError(t, b.DeleteRange(span.Start, span.End))
-	noError(t, b.Commit())
-	e.Reclaim(span, int64(before/10))
-	time.Sleep(leftoversPause / 2)
-	if after := e.db.Metrics().BlobFiles.LiveSize; after > before/100*91 {
-		t.Errorf("%d bytes of %d are left", after, before)
-	}
+		e.Reclaim(span, int64(before/10))
+		time.Sleep(leftoversPause / 2)
+		if after := e.db.Metrics().BlobFiles.LiveSize; after > before/100*91 {
+			t.Errorf("%d bytes of %d are left", after, before)
+		}
+	})
 }

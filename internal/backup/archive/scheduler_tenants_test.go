@@ -1,0 +1,50 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func (c *cluster) Record(ctx context.Context, name kv.RecordName, known uint64) (kv.Record, error) {
+	if name != kv.RecordAuth || !c.hasTenant.Load() {
+		return c.Store.Record(ctx, name, known)
+	}
+	tenants := []auth.Tenant{{Name: "shop", Shard: kv.FirstTenant}}
+	data, err := json.Marshal(auth.Tables{Tenants: tenants})
+	return kv.Record{Version: 1, Data: data}, err
+}
+
+func (*cluster) TenantShards(context.Context, bool) ([]kv.TenantShard, error) {
+	return []kv.TenantShard{{ID: kv.FirstTenant}}, nil
+}
+
+func (*cluster) Tenant(context.Context, kv.ShardID) (kv.Tenant, error) {
+	return nil, kv.ErrNoLeader
+}
+
+// Backups go on without such a tenant, and the earlier ones stay.
+func TestTenantWithoutALeader(t *testing.T) {
+	to, err := New(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour, Keep: time.Hour})
+		defer stop()
+		time.Sleep(30 * time.Minute)
+		c.hasTenant.Store(true)
+		time.Sleep(4 * time.Hour)
+		files, err := to.List(t.Context())
+		problem := c.scheduler.Status().Problem
+		if err != nil || len(files) != 5 || !strings.Contains(problem, `"shop"`) {
+			t.Errorf("%d backups, %v; the problem is %q", len(files), err, problem)
+		}
+	})
+}
