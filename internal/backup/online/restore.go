@@ -16,8 +16,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// bumpMin is far more than the writes that the old shard takes until it is replaced.
-const bumpMin = 1_000_000_000
+// bumpMin is far more than the writes that the old shard takes until it is replaced. It is far less
+// than the usual bump of a restored cluster, which has to exceed all since its backup.
+const bumpMin = 10_000_000
 
 // RestoreOptions configure Restore. The zero RestoreOptions are usable.
 type RestoreOptions struct {

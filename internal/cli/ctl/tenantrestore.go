@@ -36,7 +36,7 @@ backup of a tenant or a cluster, or a snapshot of etcd. It may also be -, or the
 or folder of scheduled backups.
 
 A tenant that exists loses all its data, and keeps its users and limits. Its revision
-grows by a billion and is compacted, so that clients list again. A new tenant continues
+grows by 10 million and is compacted, so that clients list again. A new tenant continues
 at the backup's revision, and gets a user as with miruvor tenant create.
 
 If the command is interrupted, the tenant has the old data or the new. Run it again.`,
@@ -88,7 +88,7 @@ func newTenantRewind() *cobra.Command {
 		Short: "Return a tenant to an earlier revision or time",
 		Long: `Give a tenant the keys that it had earlier, as far back as its last compaction.
 All later writes are lost; miruvor backup --tenant saves them first. The revision grows
-by a billion and is compacted, so that clients list again.`,
+by 10 million and is compacted, so that clients list again.`,
 		Example: `  miruvor tenant rewind shop --to 81233
   miruvor tenant rewind kube1 --to '3 minutes ago'`,
 		RunE: c.rewind,
