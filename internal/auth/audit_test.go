@@ -100,7 +100,7 @@ var unlogged = []string{
 	"Close", "Open", "HasAuditLog",
 	"State",       // everybody may know whether authentication is enabled
 	"RequireUser", // a part of calls that are logged
-	"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf",
+	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf",
 	"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
 	"RequireOutsider", // scrapes of metrics
 	"Account", "KnownAccount", "WithShare",
@@ -291,6 +291,9 @@ func keeperCalls(c *cluster) map[string]keeperCall {
 		"DeleteTenant": {func(ctx context.Context) error {
 			return c.here.DeleteTenant(as(ctx, "alice"), "a")
 		}, auditLine{Call: "DeleteTenant", User: "alice", Result: "refused"}},
+		"RestoreTenant": {func(ctx context.Context) error {
+			return c.here.RestoreTenant(as(ctx, "alice"), auth.NewTenant{}, 0)
+		}, auditLine{Call: "RestoreTenant", User: "alice", Result: "refused"}},
 		"HashPassword": {func(ctx context.Context) error {
 			_, err := c.here.HashPassword(as(ctx, "alice"), "wrong password")
 			return err

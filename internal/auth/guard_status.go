@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,7 +56,7 @@ func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 
 func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
 	st, err := g.node.Status(ctx)
-	st.Shards, st.Tenants = nil, kv.TenantsStatus{}
+	st.Shards = nil
 	hideKeys(&rights{}, nil, &st)
 	return st, err
 }
@@ -86,12 +87,15 @@ func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *ri
 
 const hiddenProblem = "the cause may name a key, and is shown to users who may read all"
 
-// hideKeys redacts the keys that r may not read. mapped are the borders in the shard map.
-// It copies the slices that it changes.
+// hideKeys redacts the keys that r may not read, and other tenants. mapped are the borders in the
+// shard map. It copies the slices that it changes.
 func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	shown := shownBorders(r, mapped, statuses)
 	for _, st := range statuses {
-		st.Borders, st.Shards = nil, slices.Clone(st.Shards)
+		st.Borders, st.Tenants = nil, kv.TenantsStatus{}
+		st.Shards = slices.DeleteFunc(slices.Clone(st.Shards), func(s kv.ShardStatus) bool {
+			return s.ID.Tenant() != cmp.Or(r.home, defaultTenant).Shard
+		})
 		for i := range st.Shards {
 			s := &st.Shards[i]
 			s.Start, s.End = shown[string(s.Start)], shown[string(s.End)]

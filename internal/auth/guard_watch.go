@@ -33,7 +33,7 @@ type guardedWatches struct {
 // tenant that the request is bound to, or else in the caller's.
 func (g *Guard) Watch(ctx context.Context) (kv.WatchStream, error) {
 	t := sessionOf(ctx).tenant()
-	if t == nil && g.HasTenants() {
+	if t == nil && g.mayLeaveDefault(ctx) {
 		var err error
 		if t, err = g.admit(ctx, target{}, anyUser); err != nil {
 			return nil, err

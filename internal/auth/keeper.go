@@ -3,11 +3,9 @@ package auth
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,12 +27,6 @@ const (
 	// newestTimeout is how long a call waits for the newest users and roles, while the system
 	// shard elects a leader.
 	newestTimeout = 5 * time.Second
-	// changeTries limits the attempts at a change that conflicts with others.
-	changeTries = 100
-	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
-	changePauseMax = 100 * time.Millisecond
-	// tenantsBytesMax leaves room in the record to change and delete tenants.
-	tenantsBytesMax = kv.RecordBytesMax - 32<<10
 )
 
 // Keeper caches and updates the cluster's users and roles. Its methods are safe for
@@ -56,6 +48,8 @@ type Keeper struct {
 	firstFetchDone chan struct{}
 	// fetching serializes fetches.
 	fetching chan struct{}
+	// retrying serializes the changes that have had a conflict.
+	retrying chan struct{}
 	pollNow  chan struct{}
 	stop     context.CancelFunc
 	stopped  sync.WaitGroup
@@ -71,6 +65,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
 		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, 1),
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
+		retrying: make(chan struct{}, 1),
 	}
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
 		if v, err := newView(r); err == nil {
@@ -270,6 +265,13 @@ func (k *Keeper) check(
 		return refused
 	}
 	again, err := k.fetch(ctx, fetches)
+	isFinal := errors.Is(refused, kv.ErrUnauthenticated) ||
+		errors.Is(refused, kv.ErrPermissionDenied)
+	if err != nil && isFinal && !stale {
+		if again, err = k.newest(ctx); err != nil {
+			return err
+		}
+	}
 	if err != nil || again.version == v.version {
 		return refused
 	}
@@ -389,110 +391,4 @@ func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, err
 	}
 	defer end()
 	return hashPassword(password, k.policy.bcryptCost())
-}
-
-// Change changes the users and roles; the caller needs the role root. It returns from a
-// revocation only once no node grants the permission.
-func (k *Keeper) Change(ctx context.Context, c Change) error {
-	ctx, a := k.audit(ctx, "ChangeUsers")
-	return a.end(k.change(ctx, c, a.auditEntry))
-}
-
-func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
-	prefixes := prefixChange{k, map[string]kv.ShardID{}}
-	defer prefixes.end(ctx)
-	for try := range changeTries {
-		v, err := k.newest(ctx)
-		if err != nil {
-			return err
-		}
-		if err := k.requireRoot(ctx, "change users and roles"); err != nil {
-			return err
-		}
-		after, err := c(v.tables)
-		if err == nil {
-			after, err = prefixes.complete(ctx, v, after)
-		}
-		if err == nil {
-			err = k.checkNewShards(ctx, &v.tables, &after)
-		}
-		switch {
-		case errors.Is(err, errUnchanged) && (!v.tables.Enabled || k.hasOnlyView(ctx)):
-			return nil
-		case errors.Is(err, errUnchanged):
-			// Another caller may have made the same change just now.
-			return k.awaitViews(ctx, v.version, v.since, len(v.tables.Tenants) > 0)
-		case err != nil:
-			return err
-		}
-		began := time.Now()
-		err = k.replace(ctx, v, after)
-		if !errors.Is(err, kv.ErrConflict) {
-			a.changed(&v.tables, &after)
-			if _, begun := after.unsettled(&v.tables); err == nil {
-				err = k.settle(ctx, begun)
-			}
-			return err
-		}
-		// Back off with jitter, or the same callers would conflict again.
-		select {
-		case <-time.After(rand.N(min(1+time.Since(began)*time.Duration(1+try), changePauseMax))):
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", kv.ErrTimeout, ctx.Err())
-		}
-	}
-	return fmt.Errorf("%w: others change the users and roles all the time", kv.ErrConflict)
-}
-
-func (k *Keeper) replace(ctx context.Context, before *view, after Tables) error {
-	after.notePasswords(&before.tables)
-	data, err := json.Marshal(&after)
-	if err != nil {
-		return fmt.Errorf("users and roles: %w", err)
-	}
-	hasTenants := len(before.tables.Tenants)+len(after.Tenants) > 0
-	if len(after.Tenants) > len(before.tables.Tenants) && len(data) > tenantsBytesMax {
-		return kv.Invalid("there is no room for more than these %d tenants: with their users and "+
-			"roles they take %d KiB, the limit", len(before.tables.Tenants), tenantsBytesMax>>10)
-	}
-	version, err := k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
-	if err != nil {
-		return err
-	}
-	done := time.Now()
-	k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
-	_, err = k.fetch(ctx, k.fetches.Load())
-	if !narrows(&before.tables, &after) || err == nil && k.hasOnlyView(ctx) {
-		return nil
-	}
-	return k.awaitViews(ctx, version, done, hasTenants)
-}
-
-// Member is implemented by a kv.RecordStore that knows its cluster.
-type Member interface {
-	// IsAlone reports whether the cluster has no other node now. In doubt it has one.
-	IsAlone(ctx context.Context) bool
-}
-
-// hasOnlyView reports whether no other node caches the users and roles.
-func (k *Keeper) hasOnlyView(ctx context.Context) bool {
-	m, ok := k.records.(Member)
-	return ok && m.IsAlone(ctx)
-}
-
-// awaitViews waits after a change that revokes something, until no node grants it any more: until
-// older views have expired or, with ask, until all nodes confirm the version.
-func (k *Keeper) awaitViews(
-	ctx context.Context, version uint64, changed time.Time, ask bool,
-) error {
-	if ask && k.host != nil && k.allKnow(ctx, version, changed.Add(ViewTTL)) {
-		return nil
-	}
-	select {
-	case <-time.After(ViewTTL - time.Since(changed)):
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
-			kv.ErrUncertain, ViewTTL)
-	}
 }

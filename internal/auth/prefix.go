@@ -179,22 +179,19 @@ func (k *Keeper) afterDelete(ctx context.Context, t *Tenant) {
 // confirmPuts is called after a transaction during which the view has changed or expired. A
 // handover may have found no keys before it took effect. Then it must not be acknowledged.
 func (k *Keeper) confirmPuts(ctx context.Context, in *Tenant, req *kv.TxnRequest) error {
+	// A handover that a fresh view lacks has yet to look for keys.
+	if v := k.known.Load(); v.isFresh() {
+		if hidden, err := v.routes.hiddenPuts(in, req); err == nil && len(hidden) == 0 {
+			return nil
+		}
+	}
 	var hidden kv.TxnRequest
 	err := untilHandedOver(ctx, func() error {
 		v, err := k.newest(ctx)
-		if hidden.Success = nil; err != nil {
-			return err
+		if err == nil {
+			hidden.Success, err = v.routes.hiddenPuts(in, req)
 		}
-		return target{txn: req}.each(func(key kv.Range, put *kv.PutRequest) error {
-			switch now, _ := v.routes.owners(key); {
-			case put != nil && now.inHandover():
-				return errHandover
-			case put != nil && now.Shard != in.Shard:
-				remove := kv.Op{Delete: &kv.DeleteRequest{Range: key}}
-				hidden.Success = append(hidden.Success, remove)
-			}
-			return nil
-		})
+		return err
 	})
 	if err == nil && len(hidden.Success) > 0 {
 		if in == defaultTenant {
@@ -206,4 +203,18 @@ func (k *Keeper) confirmPuts(ctx context.Context, in *Tenant, req *kv.TxnRequest
 		return fmt.Errorf("%w: %w", kv.ErrUncertain, err)
 	}
 	return nil
+}
+
+// hiddenPuts returns a delete for each put whose key has left a tenant, or errHandover.
+func (r *routes) hiddenPuts(in *Tenant, req *kv.TxnRequest) (deletes []kv.Op, err error) {
+	err = target{txn: req}.each(func(key kv.Range, put *kv.PutRequest) error {
+		switch now, _ := r.owners(key); {
+		case put != nil && now.inHandover():
+			return errHandover
+		case put != nil && now.Shard != in.Shard:
+			deletes = append(deletes, kv.Op{Delete: &kv.DeleteRequest{Range: key}})
+		}
+		return nil
+	})
+	return deletes, err
 }

@@ -211,9 +211,8 @@ func (k *Keeper) admit(
 	if t != nil || err != nil {
 		return t, err
 	}
-	s := sessionOf(ctx)
-	if s.credentials().Tenant == "" && !k.HasTenants() || originOf(ctx).isNode {
-		return cmp.Or(s.tenant(), defaultTenant), nil
+	if !k.mayLeaveDefault(ctx) || originOf(ctx).isNode {
+		return cmp.Or(sessionOf(ctx).tenant(), defaultTenant), nil
 	}
 	// Without authentication, as after a restore without users, everybody is root.
 	everybody := rights{root: true, home: defaultTenant, routes: k.known.Load().routes}

@@ -108,9 +108,28 @@ func (k *Keeper) AsNodeInTenant(ctx context.Context) (context.Context, bool) {
 	return AsNode(ctx), err == nil
 }
 
+// Home returns the caller's tenant, to ask it for its Standing. It returns false for the default
+// tenant and for a stranger. k may be nil.
+func (k *Keeper) Home(ctx context.Context) (kv.Maintainer, bool) {
+	if !k.HasTenants() || k.host == nil {
+		return nil, false
+	}
+	if ctx, _ = k.AsNodeInTenant(ctx); BoundShard(ctx) == kv.DefaultTenant {
+		return nil, false
+	}
+	home, err := k.host.Tenant(ctx, BoundShard(ctx))
+	return home, err == nil
+}
+
+// mayLeaveDefault reports whether a call may go to another tenant than the default one. A caller
+// may name one that this node has yet to hear of. k may be nil.
+func (k *Keeper) mayLeaveDefault(ctx context.Context) bool {
+	return k.HasTenants() || k != nil && sessionOf(ctx).credentials().Tenant != ""
+}
+
 // ForWatch returns a context for Watch that is bound to the tenant of some keys. k may be nil.
 func (k *Keeper) ForWatch(ctx context.Context, keys kv.Range) (context.Context, error) {
-	if ctx = fork(ctx); !k.HasTenants() {
+	if ctx = fork(ctx); !k.mayLeaveDefault(ctx) {
 		sessionOf(ctx).bound.Store(defaultTenant)
 		return ctx, nil
 	}

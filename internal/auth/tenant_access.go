@@ -13,6 +13,8 @@ type Host interface {
 	kv.Tenant
 	kv.TenantAdmin
 	meter.Cluster
+	// DescribeTenant is TenantShards with states, for one tenant. The list is empty if it is gone.
+	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	// RefreshMap makes AskAll ask the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error
 }

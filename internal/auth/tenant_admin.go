@@ -227,11 +227,15 @@ func (k *Keeper) DeleteTenant(ctx context.Context, name string) (err error) {
 }
 
 // Tenants returns the tables and the tenants' shards, with their states. It needs the role root,
-// unless the caller belongs to the tenant own. The result has all tenants in either case.
+// unless the caller belongs to the tenant own. If that exists, only its shard is listed.
 func (k *Keeper) Tenants(ctx context.Context, own string) (*Tables, []kv.TenantShard, error) {
 	tables, err := k.Tables(ctx, func(u *User) bool { return own != "" && u.Tenant == own })
 	if err != nil || k.host == nil {
 		return tables, nil, err
+	}
+	if t, err := tables.Tenant(own); err == nil {
+		shards, err := k.host.DescribeTenant(ctx, t.Shard)
+		return tables, shards, err
 	}
 	shards, err := k.host.TenantShards(ctx, true)
 	return tables, shards, err

@@ -24,10 +24,20 @@ type hosting struct {
 	mortal *mortalHost
 }
 
-// mortalHost changes nothing once its steps are used up.
+// mortalHost changes nothing once its steps are used up, and reads no record while it is cutOff.
 type mortalHost struct {
 	*fakehost.Host
-	steps atomic.Int64
+	steps  atomic.Int64
+	cutOff atomic.Bool
+}
+
+func (m *mortalHost) Record(
+	ctx context.Context, name kv.RecordName, known uint64,
+) (kv.Record, error) {
+	if m.cutOff.Load() {
+		return kv.Record{}, kv.ErrNoLeader
+	}
+	return m.Host.Record(ctx, name, known)
 }
 
 func (m *mortalHost) ReplaceRecord(

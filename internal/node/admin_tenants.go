@@ -99,14 +99,27 @@ func (n *Node) RemoveTenant(ctx context.Context, id kv.ShardID) error {
 	})
 }
 
-// TenantShards implements kv.TenantAdmin. A state is that of the replica that has applied most.
+// TenantShards implements kv.TenantAdmin.
 func (n *Node) TenantShards(ctx context.Context, withStates bool) ([]kv.TenantShard, error) {
+	return n.tenantShards(ctx, kv.DefaultTenant, withStates)
+}
+
+// DescribeTenant implements auth.Host.
+func (n *Node) DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error) {
+	return n.tenantShards(ctx, id, true)
+}
+
+// tenantShards lists one tenant, or with kv.DefaultTenant all. A state is that of the replica that
+// has applied most.
+func (n *Node) tenantShards(
+	ctx context.Context, only kv.ShardID, withStates bool,
+) (list []kv.TenantShard, _ error) {
 	if err := n.RefreshMap(ctx); err != nil {
 		return nil, err
 	}
 	m, newest := n.shards.Map(), map[kv.ShardID]kv.TenantState{}
 	if withStates && len(m.Tenants) > 0 {
-		for _, a := range n.AskAll(ctx, tenantsTopic, nil) {
+		for _, a := range n.AskAll(ctx, tenantsTopic, binary.AppendUvarint(nil, uint64(only))) {
 			var states []kv.TenantState
 			_ = json.Unmarshal(a.Data, &states) // a node that is down has none
 			for _, s := range states {
@@ -116,11 +129,12 @@ func (n *Node) TenantShards(ctx context.Context, withStates bool) ([]kv.TenantSh
 			}
 		}
 	}
-	list := make([]kv.TenantShard, len(m.Tenants))
-	for i, s := range m.Tenants {
-		list[i] = kv.TenantShard{
-			ID: s.ID, Name: s.Tenant.Name, QuotaBytes: s.Tenant.QuotaBytes, Nodes: s.Nodes,
-			State: newest[s.ID],
+	for _, s := range m.Tenants {
+		if only == kv.DefaultTenant || s.ID == only {
+			list = append(list, kv.TenantShard{
+				ID: s.ID, Name: s.Tenant.Name, QuotaBytes: s.Tenant.QuotaBytes, Nodes: s.Nodes,
+				State: newest[s.ID],
+			})
 		}
 	}
 	return list, nil

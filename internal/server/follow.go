@@ -34,6 +34,13 @@ type followingNode struct {
 
 var _ auth.Host = followingNode{}
 
+// DescribeTenant implements auth.Host.
+func (f followingNode) DescribeTenant(
+	ctx context.Context, id kv.ShardID,
+) ([]kv.TenantShard, error) {
+	return f.node.DescribeTenant(ctx, id)
+}
+
 // startFollowing puts a follow.Store before the node and each tenant, and runs them until
 // s.stopFollowing is called.
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {

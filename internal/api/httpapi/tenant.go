@@ -138,14 +138,15 @@ func (a *tenantAPI) deleteTenant(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// describeTenants lists all tenants by name, each before the detached shards of its name. own is
-// as for auth.Keeper.Tenants.
+// describeTenants lists all tenants by name, each before the detached shards of its name. With a
+// name in own, as for auth.Keeper.Tenants, only the entries of that name hold.
 func (a *tenantAPI) describeTenants(ctx context.Context, own string) ([]kvjson.Tenant, error) {
 	tables, shards, err := a.users.Tenants(ctx, own)
 	if err != nil {
 		return nil, err
 	}
-	status, err := a.store.Status(auth.AsNode(ctx))
+	inTenant, _ := a.users.AsNodeInTenant(ctx) // a tenant's status has the nodes too, and is short
+	status, err := a.store.Status(inTenant)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +159,9 @@ func (a *tenantAPI) describeTenants(ctx context.Context, own string) ([]kvjson.T
 	}
 	list := make([]kvjson.Tenant, 0, len(shards))
 	for _, t := range tables.Tenants {
+		if own != "" && t.Name != own {
+			continue
+		}
 		j := tenantJSON(cmp.Or(byID[t.Shard], &kv.TenantShard{ID: t.Shard}), status.Nodes)
 		j.Name, j.Share, j.Users = t.Name, t.Share, append(j.Users, users[t.Name]...)
 		if j.Prefix = string(t.Prefix); !utf8.Valid(t.Prefix) {

@@ -71,6 +71,12 @@ func (h *Host) TenantShards(context.Context, bool) ([]kv.TenantShard, error) {
 	return slices.Clone(h.shards), nil
 }
 
+// DescribeTenant implements auth.Host.
+func (h *Host) DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error) {
+	all, err := h.TenantShards(ctx, true)
+	return slices.DeleteFunc(all, func(s kv.TenantShard) bool { return s.ID != id }), err
+}
+
 // RefreshMap implements auth.Host.
 func (*Host) RefreshMap(context.Context) error { return nil }
 

@@ -1,0 +1,171 @@
+package auth
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// changeTries limits the attempts at a change that conflicts with others.
+	changeTries = 100
+	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
+	changePauseMax = 100 * time.Millisecond
+	// tenantsBytesMax leaves room in the record to change and delete tenants.
+	tenantsBytesMax = kv.RecordBytesMax - 32<<10
+)
+
+// Change changes the users and roles; the caller needs the role root. It returns from a
+// revocation only once no node grants the permission.
+func (k *Keeper) Change(ctx context.Context, c Change) error {
+	ctx, a := k.audit(ctx, "ChangeUsers")
+	return a.end(k.change(ctx, c, a.auditEntry))
+}
+
+func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
+	prefixes := prefixChange{k, map[string]kv.ShardID{}}
+	defer prefixes.end(ctx)
+	made, err := k.commit(ctx, func(v *view) (Tables, error) {
+		if err := k.requireRoot(ctx, "change users and roles"); err != nil {
+			return Tables{}, err
+		}
+		after, err := c(v.tables)
+		if err == nil {
+			after, err = prefixes.complete(ctx, v, after)
+		}
+		if err == nil {
+			err = k.checkNewShards(ctx, &v.tables, &after)
+		}
+		return after, err
+	})
+	v := made.before
+	if made.after != nil {
+		a.changed(&v.tables, made.after)
+	}
+	switch {
+	case errors.Is(err, errUnchanged) && (!v.tables.Enabled || k.hasOnlyView(ctx)):
+		return nil
+	case errors.Is(err, errUnchanged):
+		// Another caller may have made the same change just now.
+		return k.awaitViews(ctx, v.version, v.since, len(v.tables.Tenants) > 0)
+	case err != nil:
+		return err
+	}
+	done := time.Now()
+	_, err = k.fetch(ctx, k.fetches.Load())
+	if narrows(&v.tables, made.after) && (err != nil || !k.hasOnlyView(ctx)) {
+		hasTenants := len(v.tables.Tenants)+len(made.after.Tenants) > 0
+		if err := k.awaitViews(ctx, made.version, done, hasTenants); err != nil {
+			return err
+		}
+	}
+	_, begun := made.after.unsettled(&v.tables)
+	return k.settle(ctx, begun)
+}
+
+// replacement is the outcome of commit. after is nil unless it was written, or may have been.
+type replacement struct {
+	before  *view
+	after   *Tables
+	version uint64
+}
+
+// commit replaces the newest tables by what next makes of them. After a conflict it waits for its
+// turn on this node: otherwise n changes at once would write the record up to n²/2 times.
+func (k *Keeper) commit(
+	ctx context.Context, next func(*view) (Tables, error),
+) (replacement, error) {
+	made, again, err := k.tryCommit(ctx, next)
+	if !again {
+		return made, err
+	}
+	select {
+	case k.retrying <- struct{}{}:
+		defer func() { <-k.retrying }()
+	case <-ctx.Done():
+		return made, fmt.Errorf("%w: %w", kv.ErrTimeout, ctx.Err())
+	}
+	for try := range changeTries {
+		began := time.Now()
+		if made, again, err = k.tryCommit(ctx, next); !again {
+			return made, err
+		}
+		// Back off with jitter, or the same nodes would conflict again.
+		select {
+		case <-time.After(rand.N(min(1+time.Since(began)*time.Duration(1+try), changePauseMax))):
+		case <-ctx.Done():
+			return made, fmt.Errorf("%w: %w", kv.ErrTimeout, ctx.Err())
+		}
+	}
+	return made, fmt.Errorf("%w: others change the users and roles all the time", kv.ErrConflict)
+}
+
+// tryCommit is one attempt of commit. again is true if another change came first.
+func (k *Keeper) tryCommit(
+	ctx context.Context, next func(*view) (Tables, error),
+) (made replacement, again bool, err error) {
+	if made.before, err = k.newest(ctx); err != nil {
+		return made, false, err
+	}
+	after, err := next(made.before)
+	if err != nil {
+		return made, false, err
+	}
+	made.version, err = k.replace(ctx, made.before, after)
+	if again = errors.Is(err, kv.ErrConflict); !again {
+		made.after = &after
+	}
+	return made, again, err
+}
+
+// replace writes the tables, and returns their version.
+func (k *Keeper) replace(ctx context.Context, before *view, after Tables) (uint64, error) {
+	after.notePasswords(&before.tables)
+	data, err := json.Marshal(&after)
+	if err != nil {
+		return 0, fmt.Errorf("users and roles: %w", err)
+	}
+	if n := len(before.tables.Tenants); len(after.Tenants) > n && len(data) > tenantsBytesMax {
+		return 0, kv.Invalid("there is no room for more than these %d tenants: with their users "+
+			"and roles they take %d KiB, the limit", n, tenantsBytesMax>>10)
+	}
+	version, err := k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
+	if err == nil {
+		k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
+	}
+	return version, err
+}
+
+// Member is implemented by a kv.RecordStore that knows its cluster.
+type Member interface {
+	// IsAlone reports whether the cluster has no other node now. In doubt it has one.
+	IsAlone(ctx context.Context) bool
+}
+
+// hasOnlyView reports whether no other node caches the users and roles.
+func (k *Keeper) hasOnlyView(ctx context.Context) bool {
+	m, ok := k.records.(Member)
+	return ok && m.IsAlone(ctx)
+}
+
+// awaitViews waits after a change that revokes something, until no node grants it any more: until
+// older views have expired or, with ask, until all nodes confirm the version.
+func (k *Keeper) awaitViews(
+	ctx context.Context, version uint64, changed time.Time, ask bool,
+) error {
+	if ask && k.host != nil && k.allKnow(ctx, version, changed.Add(ViewTTL)) {
+		return nil
+	}
+	select {
+	case <-time.After(ViewTTL - time.Since(changed)):
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
+			kv.ErrUncertain, ViewTTL)
+	}
+}
