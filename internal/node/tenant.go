@@ -26,6 +26,30 @@ func (t *Tenant) Watch(ctx context.Context) (kv.WatchStream, error) {
 	return t.node.watch(ctx, t.tenant)
 }
 
+// Standing implements kv.Maintainer. It is the cluster's, but has no leader while the tenant can
+// have none: no replica here knows one, and this node reaches no quorum of its nodes. An election
+// or a transfer does not count, since Kubernetes lists all keys again if a watch is refused.
+func (t *Tenant) Standing() kv.Standing {
+	st := t.store.Standing()
+	if t.Leader() == 0 && t.lacksQuorum() {
+		st.Leader = 0
+	}
+	return st
+}
+
+func (t *Tenant) lacksQuorum() bool {
+	s, running := t.shards.Map().Shard(t.tenant), 0
+	if s == nil {
+		return false // calls fail with kv.ErrTenantNotFound
+	}
+	for _, node := range s.Nodes {
+		if t.node.isRunning(node) {
+			running++
+		}
+	}
+	return 2*running <= len(s.Nodes)
+}
+
 // Status implements kv.Store. A node without a replica asks one that has it.
 func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 	n, s := t.node, t.shards.Map().Shard(t.tenant)

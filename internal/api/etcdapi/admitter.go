@@ -33,17 +33,18 @@ type admitter struct {
 
 	mu sync.Mutex
 	// open are the open streams. While any of them requires a leader, timer calls
-	// checkLeader. leaderless counts consecutive checks without a leader.
-	open       map[*openStream]bool
-	timer      *time.Timer
-	leaderless int
+	// checkLeader.
+	open  map[*openStream]bool
+	timer *time.Timer
 }
 
 // openStream is a stream that the admitter can end.
 type openStream struct {
 	end context.CancelCauseFunc
-	// requiresLeader is true if the client set the hasleader metadata.
-	requiresLeader bool
+	// needsLeader is the tenant that must have a leader, nil unless the client set the hasleader
+	// metadata. leaderless counts consecutive checks without one.
+	needsLeader kv.Maintainer
+	leaderless  int
 	// endless is true if the stream would outlast a drain unless it is ended.
 	endless bool
 }
@@ -89,17 +90,39 @@ func (g *admitter) check(md metadata.MD) error {
 	if len(version) > 0 && !utf8.ValidString(version[0]) {
 		return rpctypes.ErrGRPCInvalidClientAPIVersion
 	}
-	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader() {
+	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader(g.maint) {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return nil
 }
 
+// checkTenant refuses a call that requires a leader, if its caller's tenant has none.
+func (g *admitter) checkTenant(ctx context.Context) error {
+	if !g.users.HasTenants() {
+		return nil
+	}
+	if tenant := g.needsLeader(ctx); tenant != nil && g.lacksLeader(tenant) {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return nil
+}
+
+// needsLeader returns the caller's tenant if the call requires a leader, and else nil.
+func (g *admitter) needsLeader(ctx context.Context) kv.Maintainer {
+	if !requiresLeader(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)) {
+		return nil
+	}
+	if home, ok := g.users.Home(ctx); ok {
+		return home
+	}
+	return g.maint
+}
+
 // lacksLeader reports whether the leader has been missing for longer than a leadership
 // transfer takes. Transfers are frequent while replicas move, and Kubernetes relists all
 // keys if a watch is refused.
-func (g *admitter) lacksLeader() bool {
-	st := g.maint.Standing()
+func (g *admitter) lacksLeader(tenant kv.Maintainer) bool {
+	st := tenant.Standing()
 	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTimeout
 }
 
@@ -115,17 +138,14 @@ func (g *admitter) trackStream(
 	ctx context.Context, endless bool,
 ) (_ context.Context, release func()) {
 	ctx, end := context.WithCancelCause(ctx)
-	s := &openStream{end: end, endless: endless, requiresLeader: requiresLeader(
-		metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey),
-	)}
+	s := &openStream{end: end, endless: endless, needsLeader: g.needsLeader(ctx)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.open[s] = true
 	if endless && g.draining.Err() != nil {
 		end(rpctypes.ErrGRPCStopped)
 	}
-	if s.requiresLeader && g.timer == nil {
-		g.leaderless = 0
+	if s.needsLeader != nil && g.timer == nil {
 		g.timer = time.AfterFunc(g.electionTimeout, g.checkLeader)
 	}
 	return ctx, func() {
@@ -151,17 +171,16 @@ func (g *admitter) endEndless(reason error) {
 func (g *admitter) checkLeader() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.leaderless++
-	if g.maint.Standing().Leader != 0 {
-		g.leaderless = 0
-	}
 	anyRequires := false
 	for s := range g.open {
-		if !s.requiresLeader {
+		if s.needsLeader == nil {
 			continue
 		}
 		anyRequires = true
-		if g.leaderless >= leaderlessMax {
+		if s.leaderless++; s.needsLeader.Standing().Leader != 0 {
+			s.leaderless = 0
+		}
+		if s.leaderless >= leaderlessMax {
 			s.end(rpctypes.ErrGRPCNoLeader)
 		}
 	}

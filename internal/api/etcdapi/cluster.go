@@ -30,7 +30,8 @@ func (s *clusterServer) MemberList(
 ) (*pb.MemberListResponse, error) {
 	// A refresh does not prove a quorum: nodes of earlier versions answer it without one.
 	if r.Linearizable {
-		if _, err := s.api.currentRevision(ctx); err != nil {
+		inTenant, _ := s.api.users.AsNodeInTenant(ctx)
+		if _, err := s.api.currentRevision(inTenant); err != nil {
 			return nil, toEtcdError(err)
 		}
 	}

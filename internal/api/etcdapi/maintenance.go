@@ -30,6 +30,9 @@ func (s *maintenanceServer) Status(
 		return nil, toEtcdError(err)
 	}
 	standing := s.api.maint.Standing()
+	if home, ok := s.api.users.Home(ctx); ok {
+		standing = home.Standing()
+	}
 	if standing.Leader != 0 && !status.Joining && !status.HasAllKeys() {
 		status.Revision = max(status.Revision, s.askRevision(ctx))
 	}

@@ -75,17 +75,18 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			methodMetrics.observe(err, request.Age())
 		}()
 		ctx = withCredentials(ctx, g.users, false)
-		if err := awaitRate(ctx, rated); err != nil {
+		if err := g.admitCaller(ctx, rated); err != nil {
 			return nil, err
 		}
 		return handle(srv, ctx, decode, by)
 	}
 }
 
-// awaitRate waits until the caller's share allows a call, if its method is rated.
-func awaitRate(ctx context.Context, rated bool) error {
-	if !rated {
-		return nil
+// admitCaller checks the caller's tenant. If the method is rated, it waits until the caller's share
+// allows a call.
+func (g middleware) admitCaller(ctx context.Context, rated bool) error {
+	if err := g.admitter.checkTenant(ctx); err != nil || !rated {
+		return err
 	}
 	return toEtcdError(admission.AccountOf(ctx).AwaitRequest(ctx))
 }
@@ -114,7 +115,7 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 		ctx, release := g.admitter.trackStream(
 			withCredentials(stream.Context(), g.users, true), !finiteStreams[name])
 		defer release()
-		if err := awaitRate(ctx, isRated(name)); err != nil {
+		if err := g.admitCaller(ctx, isRated(name)); err != nil {
 			return err
 		}
 		// A handler blocked in Send or Recv wakes only when the stream ends, so it may
