@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -116,6 +117,9 @@ func (j *job) refuseItself(ctx context.Context, at sourceHead) error {
 	})
 	if err != nil {
 		return fmt.Errorf("target: %w", err)
+	}
+	if st.Tenants.Count == 0 && len(st.Shards) == 1 && st.Shards[0].ID.IsTenant() {
+		st.Cluster = follow.TenantID(st.Cluster, st.Shards[0].ID) // as etcd's API has it
 	}
 	if st.Cluster == at.cluster {
 		return kv.Invalid("source and target are the same cluster, %v", st.Cluster)

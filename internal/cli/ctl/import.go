@@ -106,6 +106,10 @@ func (m *importCommand) openSource(
 		return file.Client, file, nil
 	}
 	client, err := m.from.open(cmd.Context(), m.timeout)
+	if err == nil && m.prefix == "" && m.from.hasTenants(cmd.Context()) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: the source has tenants, whose keys "+
+			"are not copied; --from-user or --from-cert of a tenant copies that one")
+	}
 	return client, client, err
 }
 

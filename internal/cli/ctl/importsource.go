@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
@@ -95,6 +96,25 @@ func (s *sourceFlags) open(ctx context.Context, timeout time.Duration) (*clientv
 		return nil, fmt.Errorf("source: %w", err)
 	}
 	return client, nil
+}
+
+// hasTenants reports whether the source is a Miruvor that shows this user other tenants.
+func (s *sourceFlags) hasTenants(ctx context.Context) bool {
+	config, err := s.tls()
+	if err != nil || s.user == "" && s.cert == "" { // tenants need authentication
+		return false
+	}
+	options := httpclient.Options{Endpoints: s.endpoints, TLS: config}
+	options.User, options.Password, _ = strings.Cut(s.user, ":")
+	client, err := httpclient.New(options)
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	status, err := client.Status(ctx)
+	return err == nil && status.Tenants.Count > 0
 }
 
 // dialTimeout is the timeout for reaching an endpoint of the source.
