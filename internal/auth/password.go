@@ -96,10 +96,7 @@ func (p *passwords) check(ctx context.Context, u *User, password string) error {
 	mac.Write(u.PasswordHash) // its length never changes
 	mac.Write([]byte(password))
 	known := [sha256.Size]byte(mac.Sum(nil))
-	p.mu.Lock()
-	_, right := p.right[known]
-	p.mu.Unlock()
-	if right {
+	if p.isRight(known) {
 		return nil
 	}
 	end, err := p.begin(ctx)
@@ -107,6 +104,9 @@ func (p *passwords) check(ctx context.Context, u *User, password string) error {
 		return err
 	}
 	defer end()
+	if p.isRight(known) { // another call has checked it meanwhile
+		return nil
+	}
 	if bcrypt.CompareHashAndPassword(u.PasswordHash, []byte(password)) != nil {
 		return ErrSignIn
 	}
@@ -117,4 +117,11 @@ func (p *passwords) check(ctx context.Context, u *User, password string) error {
 	}
 	p.right[known] = struct{}{}
 	return nil
+}
+
+func (p *passwords) isRight(known [sha256.Size]byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, right := p.right[known]
+	return right
 }
