@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"syscall"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
 const (
@@ -94,6 +96,12 @@ func (c *client) send(ctx context.Context, read bool, n int) (_ int, problem str
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(value))
 	if err != nil {
 		return 0, "", err
+	}
+	if c.config.User != "" {
+		req.SetBasicAuth(c.config.User, c.config.Password)
+	}
+	if c.config.Tenant != "" {
+		req.Header.Set(kvjson.TenantHeader, c.config.Tenant)
 	}
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {

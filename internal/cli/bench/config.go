@@ -33,6 +33,8 @@ type Config struct {
 	// Targets are the servers as host:port; clients spread over them, and
 	// move on to the next when one does not answer.
 	Targets []string
+	// User and Password sign in, unless User is empty. Tenant is that in which root acts.
+	User, Password, Tenant string
 	// TLS, if not nil, is what all of them speak.
 	TLS  *tls.Config
 	Work Work

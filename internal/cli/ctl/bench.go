@@ -82,6 +82,8 @@ func (b *benchCommand) run(cmd *cobra.Command, args []string) error {
 	if err := b.do(cmd, readsAllShards); err != nil {
 		return err
 	}
+	b.config.User, b.config.Password = b.signIn.user, b.signIn.password
+	b.config.Tenant = b.signIn.tenant
 	run := bench.NewRun()
 	b.config.SetRun(run)
 	fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: this run is called %s; if it is killed, its keys are "+
