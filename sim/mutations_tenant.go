@@ -23,6 +23,10 @@ var tenantMutations = []mutation{
 		"mvcc.BatchOf(r.cfg.Shard, out.Batch)", "mvcc.BatchOf(kv.DefaultTenant, out.Batch)",
 	},
 	{
+		"tenant-asks-default-oracle", "internal/core/worker/coordinator.go",
+		"!t.try.Writes() && t.calls.tenant.IsTenant():", "!t.try.Writes() && t.tries < 0:",
+	},
+	{
 		"tenant-size-never-shrinks", "internal/core/replica/sweep.go",
 		"		c.invalidateSize()\n", "",
 	},

@@ -15,6 +15,7 @@ func TestRecovery(t *testing.T) {
 	n, ways := cmp.Or(*recoveriesFlag, suite.Size[uint64](10, 60)), map[Way]int{}
 	for seed := *firstFlag; seed < *firstFlag+n; seed++ {
 		cfg := Random(seed)
+		cfg.mayAddTenants()
 		cfg.Recover = true
 		r := run(t, cfg)
 		for _, way := range r.Recoveries {

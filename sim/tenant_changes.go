@@ -162,7 +162,9 @@ func (c *mapChanges) drawTenantLoad() *Load {
 
 		Watchers: rng.IntN(3), Compactors: oneIn(2), LeaseHolders: oneIn(2),
 	}
-	if !c.cfg.Recover {
+	if c.cfg.Recover {
+		l.Compactors = min(1, like.Compactors) // none after the recovery
+	} else {
 		l.Alarmers, l.Clearers, l.Counters = oneIn(6), oneIn(4), min(like.Counters, oneIn(2))
 	}
 	l.Clients = 1 + oneIn(2) + l.tasks() + l.Clearers

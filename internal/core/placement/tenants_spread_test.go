@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -121,5 +122,18 @@ func TestLostMapReusesNoTenant(t *testing.T) {
 	removed, _ := w.m.RemoveTenant(kv.FirstTenant)
 	if _, adopted := removed.AdoptTenants(w.told()); len(adopted) > 0 {
 		t.Errorf("%v is back after its removal", adopted)
+	}
+}
+
+func TestFoundersHaveKnownDirectories(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	known := map[kv.NodeID]kv.Incarnation{1: 0}
+	if _, err := w.m.AddTenant("t", 0, w.told(), known); !errors.Is(err, kv.ErrNotReady) {
+		t.Errorf("with one directory of three: %v", err)
+	}
+	known[3] = 7
+	next, err := w.m.AddTenant("t", 0, w.told(), known)
+	if err != nil || slices.Contains(next.Tenants[0].Nodes, 2) {
+		t.Errorf("without that of node 2: %v, %v", next.Tenants, err)
 	}
 }

@@ -65,7 +65,7 @@ func (st *cluster) replied(h *node, r *worker.Reply) {
 	o.reply = &reply
 	delete(h.ops, r.ID)
 	switch {
-	case r.Err != nil:
+	case r.Err != nil, o.Tenant.IsTenant(): // told and writes are the default tenant's
 	case o.BumpTo != 0:
 		st.told = max(st.told, r.Txn.Revision)
 	case r.Txn != nil:
