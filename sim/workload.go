@@ -122,7 +122,8 @@ func (cl *client) compare(key []byte) kv.Compare {
 	case 4:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(cl.revision)
 		cmp.Relation = []kv.Relation{kv.Less, kv.Greater, kv.NotEqual}[cl.c.rng.IntN(3)]
-		cmp.Tombstone = cl.c.load.Compactors == 0 // the model does not know what is swept
+		// The model does not know what is swept, also by a compaction before a recovery.
+		cmp.Tombstone = cl.c.load.Compactors == 0 && cl.c.past.floor == 0
 	default:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(known.ModRevision)
 	}
