@@ -98,6 +98,11 @@ func (c *Compaction) isFreeing() bool {
 	return c.sweep.busy || c.sweep.floor < c.state.compacted || c.size.IsMeasuring()
 }
 
+// freesSoon is isFreeing, unless the sweep waits for a read in pages, which may take minutes.
+func (c *Compaction) freesSoon() bool {
+	return c.isFreeing() && c.sweep.holds.lowest() >= c.state.compacted
+}
+
 // tick ends old holds, and refuses the requests that have waited for too long.
 func (c *Compaction) tick(now wire.Instant, out *Output) {
 	c.sweep.holds.expire(now)
