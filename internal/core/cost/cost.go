@@ -28,7 +28,7 @@ func Scan(bytes int) int { return 1 + bytes/KeyBytes }
 // What a split costs, as factors of a leader's CPU time (docs/decisions/0029).
 const (
 	// Cut is for a request over both parts, on each of their leaders.
-	Cut = 3
+	Cut = 2
 	// Oracle is for all requests, after a cluster's first split.
 	Oracle = 1.2
 )

@@ -99,8 +99,8 @@ func TestSplitHasToPay(t *testing.T) {
 		first, pays          bool
 	}{
 		"only puts":                       {0, 0, 100, true, true},
-		"few transactions":                {10, 2, 95, false, true},
-		"few transactions and the oracle": {10, 2, 95, true, false},
+		"few transactions":                {16, 2, 92, false, true},
+		"few transactions and the oracle": {16, 2, 92, true, false},
 		"few but long transactions":       {2, 50, 99, false, false},
 		"uneven":                          {0, 0, 55, false, true},
 		"uneven and the oracle":           {0, 0, 55, true, false},

@@ -40,7 +40,12 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 		t.requests.Note(write, operations, func() kv.Range { return hull(mvcc.Spans(req.Txn)) })
 	case req.Prepare != nil:
 		write = true
-		t.requests.Note(true, len(req.Prepare.Locks), nil)
+		// Each transaction of a batch counts, unless they share their keys.
+		locks := len(req.Prepare.Locks)
+		txns := min(max(int(req.Prepare.Batch), 1), locks)
+		for i := range txns {
+			t.requests.Note(true, (locks+i)/txns, nil)
+		}
 	case req.MultiRead != nil:
 		t.requests.Note(false, len(req.MultiRead.Reads), nil)
 	default:

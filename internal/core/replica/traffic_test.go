@@ -48,12 +48,13 @@ func TestTrafficCountsOperations(t *testing.T) {
 	r, put := &Replica{group: &group{}}, kv.Op{Put: &kv.PutRequest{}}
 	for _, req := range []*wire.Request{
 		{Txn: &kv.TxnRequest{Success: []kv.Op{put, put}}},
-		{Prepare: &wire.Prepare{Locks: make([]wire.Lock, 5)}},
+		{Prepare: &wire.Prepare{Locks: make([]wire.Lock, 5), Batch: 3}},
 		{MultiRead: &wire.MultiRead{Reads: make([]kv.RangeRequest, kv.ReadsPerWrite)}},
 	} {
 		r.traffic.note(1, 2, true, req)
 	}
-	if got := r.MeasureTraffic(1+wire.Instant(time.Second), 0); got.Work != 8 || got.CutWork != 6 {
-		t.Errorf("%+v, want the work 8, of which 6 are cut", got)
+	got := r.MeasureTraffic(1+wire.Instant(time.Second), 0)
+	if got.Writes != 4 || got.Work != 8 || got.CutWork != 6 {
+		t.Errorf("%+v, want 4 writes and the work 8, of which 6 are cut", got)
 	}
 }
