@@ -143,15 +143,15 @@ func (b *batch) finish(now wire.Instant, r Reply) {
 		case c.done:
 		case err == nil && r.Txn.Results[i].Txn != nil:
 			b.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
+			if len(b.members) > 1 {
+				b.calls.sequencer.shared++
+			}
 		case err == nil || errors.Is(err, errRegroup):
 			again = append(again, c)
 		default:
 			tooLarge = tooLarge || errors.Is(err, kv.ErrTooLarge)
 			c.coordinator.leftOut(now, b.try, err)
 		}
-	}
-	if len(b.members) > 1 {
-		b.calls.sequencer.shared += int64(len(b.members) - len(again))
 	}
 	q := b.queue
 	if q.waiting = append(again, q.waiting...); q.running != b {
