@@ -22,6 +22,8 @@ type fairQueue struct {
 	// length. Each length has the whole window, so that one long request leaves room for others.
 	running list.List
 	cost    [lengths]int64
+	// skipped is the part of cost that quiet accounts have begun without waiting for room.
+	skipped [lengths]int64
 	// timer finds overdue turns while others wait. It is nil if it is not set.
 	timer *time.Timer
 }
@@ -50,12 +52,12 @@ func (q *fairQueue) add(t *Turn) bool {
 		// requests, since the clock is slow beside a high weight.
 		switch hasCredit := a.tag < q.clock; {
 		case t.flow.length == short && a.running < quietRequests:
-			if q.begin(t, now); hasCredit {
+			if q.skip(t, now); hasCredit {
 				q.charge(a, t.cost)
 			}
 			return true
 		case hasCredit && a.running == 0:
-			q.begin(t, now)
+			q.skip(t, now)
 			q.charge(a, t.cost)
 			return true
 		}
@@ -115,7 +117,7 @@ func (q *fairQueue) dispatch(now time.Time) {
 	for len(q.ready) > 0 {
 		a := q.ready[0]
 		t := a.next()
-		if q.cost[t.flow.length] >= q.window.limit() {
+		if !q.hasRoom(t.flow.length) {
 			q.window.wasFull = true
 			q.setTimer()
 			return
@@ -126,6 +128,20 @@ func (q *fairQueue) dispatch(now time.Time) {
 		q.begin(t, now)
 		q.charge(a, t.cost)
 	}
+}
+
+// hasRoom reports whether a waiting turn may begin. Many quiet accounts can fill any window. Those
+// that wait may then have as much in flight as a quiet one each.
+func (q *fairQueue) hasRoom(l length) bool {
+	least := min(q.skipped[l], int64(len(q.ready))*quietRequests*requestCost)
+	return q.cost[l] < q.window.limit() || q.cost[l]-q.skipped[l] < least
+}
+
+// skip begins a turn of a quiet account.
+func (q *fairQueue) skip(t *Turn, now time.Time) {
+	t.skipped = true
+	q.skipped[t.flow.length] += t.cost
+	q.begin(t, now)
 }
 
 func (q *fairQueue) begin(t *Turn, now time.Time) {
@@ -151,7 +167,9 @@ func (q *fairQueue) stopCounting(t *Turn) {
 	q.running.Remove(t.place)
 	t.place = nil
 	t.account.running--
-	q.cost[t.flow.length] -= t.cost
+	if q.cost[t.flow.length] -= t.cost; t.skipped {
+		q.skipped[t.flow.length] -= t.cost
+	}
 }
 
 func (q *fairQueue) markOverdue(now time.Time) {

@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -183,4 +184,24 @@ func TestOnlyVitalWorkOutlastsItsWait(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Accounts with few clients skip the queue. Together they fill the window.
+func TestQuietAccountsDoNotStarveBusyOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const quiet = 50
+		s, shares := NewAccounts(5*time.Second), map[string]kv.Share{"busy": {}}
+		for i := range quiet {
+			shares[fmt.Sprint(i)] = kv.Share{}
+		}
+		s.Update(shares, true)
+		p := &pipeline{delay: time.Millisecond}
+		for i := range quiet {
+			p.start(s.Of(fmt.Sprint(i)), 4, smallPut)
+		}
+		u := p.start(s.Of("busy"), 32, smallPut)
+		if p.clients.Wait(); u.busy < time.Second/(quiet+1) || u.slowest > time.Second/2 {
+			t.Errorf("it gets %v of a second, and waits up to %v", u.busy, u.slowest)
+		}
+	})
 }

@@ -62,8 +62,8 @@ type Turn struct {
 	// began is zero until the turn begins, which closes begun.
 	began time.Time
 	begun chan struct{}
-	// unloaded is set if little was in flight when it began.
-	unloaded bool
+	// unloaded is set if little was in flight when it began, skipped if it skipped the queue.
+	unloaded, skipped bool
 }
 
 // TakesTurns reports whether AwaitTurn has anything to do.
