@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -46,12 +47,23 @@ func (p *prepares) lockOrWait(now wire.Instant, w *waiter, out *Output) {
 		p.fail(w.origin, kv.ErrTooManyRequests, out)
 	case blocked && !w.req.Wait:
 		p.fail(w.origin, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)
-	case blocked || p.locks.conflict(w.set, func(*txnLocks) bool { return true }):
+	case blocked || p.locks.conflict(w.set, func(*txnLocks) bool { return true }),
+		w.req.Batch > 0 && p.overtakes(w, stays):
 		w.origin.Timer.Enter(wire.StageLocks)
 		p.waiting = append(p.waiting, w)
 	default:
 		p.prepare(now, w, out)
 	}
+}
+
+// overtakes reports whether a batch would block a transaction of this shard that waits for decided
+// locks. Each batch comes before the last has released its locks, so that one would starve.
+func (p *prepares) overtakes(w *waiter, stays func(*txnLocks) bool) bool {
+	leaves := func(h *txnLocks) bool { return !stays(h) }
+	return slices.ContainsFunc(p.queue.blocked, func(it *pendingTxn) bool {
+		keys := lockSetOf(mvcc.Footprint(it.req))
+		return keys.conflicts(w.set) && p.locks.conflict(keys, leaves)
+	})
 }
 
 // stuckAfter is the age from which locks may stay for any time: their transaction is slow, or

@@ -53,7 +53,7 @@ func (q *batchQueue) add(c *call) {
 func (cs *calls) startBatches(now wire.Instant) (started bool) {
 	for i := range cs.sequencer.queues {
 		q := &cs.sequencer.queues[i]
-		if b := q.running; b != nil && now >= b.heardAt+batchPatience+min(2*q.took, silentAfter) {
+		if b := q.running; b != nil && b.isOverdue(now, txn.Class(i)) {
 			b.stalled(now)
 		}
 		if q.running == nil && len(q.waiting) > 0 {
@@ -99,6 +99,14 @@ func (cs *calls) startBatch(now wire.Instant, q *batchQueue) {
 
 func (cs *calls) shardsOf(c *call) []kv.ShardID { return txn.ShardsOf(c.req.Txn, cs.shards()) }
 
+// isOverdue reports whether a batch has waited too long for a shard. A leader that can't commit
+// still answers heartbeats, but so does one that reads a long range.
+func (b *batch) isOverdue(now wire.Instant, class txn.Class) bool {
+	slack := 2 * b.queue.took
+	return now >= b.heardAt+batchPatience+min(slack, silentAfter) ||
+		class != txn.Ranged && now >= b.askedAt+silentAfter+slack
+}
+
 // stalled lets the queue go on without the shards that a batch waits for.
 func (b *batch) stalled(now wire.Instant) {
 	var err error
@@ -122,7 +130,9 @@ func (cs *calls) awaitSilent(now wire.Instant, c *call) bool {
 	}
 	for _, shard := range cs.shardsOf(c) {
 		if id, ok := cs.sequencer.silent[shard]; ok {
-			cs.askShard(now, c, shard, wire.Request{Resolve: &wire.Resolve{Txn: id}})
+			if !cs.shed(c) {
+				cs.askShard(now, c, shard, wire.Request{Resolve: &wire.Resolve{Txn: id}})
+			}
 			return true
 		}
 	}

@@ -27,9 +27,9 @@ type txnCoordinator struct {
 	// inLine means that a try met locks of other transactions. From then on the
 	// coordinator prepares the shards one by one, and waits for locks.
 	inLine bool
-	// heartbeatAt is the time of the last heartbeat for the locks. heardAt is when the shards
-	// were asked, or one that the try waited for has last answered.
-	heartbeatAt, heardAt wire.Instant
+	// heartbeatAt is the time of the last heartbeat for the locks, askedAt that of the last request
+	// for some. heardAt is that too, or when a shard that the try waited for has last answered.
+	heartbeatAt, askedAt, heardAt wire.Instant
 	// longBytes is the size of the longest message of any try, if that has a wire.TransferTime.
 	longBytes int
 	// rev is the try's commit revision, 0 if the primary shard chooses it.
@@ -137,7 +137,7 @@ func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
 func (t *txnCoordinator) askNext(now wire.Instant) {
 	for len(t.unsent) > 0 {
 		req := t.unsent[0]
-		t.unsent, t.heartbeatAt, t.heardAt = t.unsent[1:], now, now
+		t.unsent, t.heartbeatAt, t.askedAt, t.heardAt = t.unsent[1:], now, now, now
 		if p := req.Prepare; p != nil {
 			if p.Wait, p.LongBytes = t.inLine, uint32(t.longBytes); t.batch != nil && !t.inLine {
 				p.After = t.batch.queue.committed
@@ -362,7 +362,9 @@ func (t *txnCoordinator) leftOut(now wire.Instant, try *txn.Try, err error) {
 	case errors.Is(err, kv.ErrKeyNotFound), errors.Is(err, kv.ErrUncertain):
 		t.calls.finish(t.call, Reply{Err: err})
 	case errors.Is(err, kv.ErrConflict):
-		t.retry(now)
+		if !t.calls.shed(t.call) {
+			t.retry(now)
+		}
 	case errors.As(err, &inactive):
 		t.activateLease(now, try, inactive.ID)
 	default: // the others may have caused its error, so it runs alone

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -71,6 +72,18 @@ func (t *txnCoordinator) sequencerAnswered(now wire.Instant, resp *wire.Response
 	}
 	t.call.sequenced = true // an earlier release has no sequencer, so this worker is its own
 	t.tryAgain(now)
+}
+
+// shed refuses a transaction that has to wait for a silent shard or stuck locks, if the sequencer
+// is three quarters full. The rest is for those that can run. It reports whether it did.
+func (cs *calls) shed(c *call) bool {
+	s, b := &cs.sequencer, &cs.cfg.Bounds
+	if s.serving <= b.QueueMax/4*3 && s.bytes <= b.QueueBytesMax/4*3 {
+		return false
+	}
+	cs.finish(c, Reply{Err: fmt.Errorf("%w: they wait for a shard that does not answer, or for "+
+		"locked keys; see miruvor status", kv.ErrTooManyRequests)})
+	return true
 }
 
 // sequence takes a forwarded transaction.

@@ -155,3 +155,54 @@ func TestBatchWithoutSequencer(t *testing.T) {
 		}
 	})
 }
+
+// A shard's leader answers, but commits nothing, as when the disks of its followers hang.
+func TestBatchGoesOnWithoutStalledShard(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		h := st.sequencer()
+		st.Drop = func(l *sim.Message) bool {
+			return l.RaftOf(1) != nil && len(l.Raft.Msg.GetEntries()) > 0
+		}
+		others, needing := h.askAll(pairs(10, "b", "c")), h.askAll(pairs(10, "a", "b/"))
+		st.succeedWithin(2*time.Second, others)
+		st.succeedWithin(tick, h.askAll(pairs(10, "b", "c")))
+		st.Drop = nil
+		st.succeedWithin(2*time.Second, needing)
+	})
+}
+
+// Transactions that wait for a shard without a quorum leave room for others at the sequencer.
+func TestSequencerKeepsRoom(t *testing.T) {
+	set := fourShards
+	set.bounds = func(b *replica.Bounds) { b.QueueMax = 40 }
+	prove(t, set, func(st *cluster) {
+		h := st.sequencer()
+		st.Drop = func(l *sim.Message) bool { return l.RaftOf(1) != nil }
+		for range 30 {
+			h.askAll(pairs(3, "a", "b"))
+			st.Wait(100 * time.Millisecond)
+		}
+		st.succeedWithin(time.Second, h.askAll(pairs(5, "c", "d")))
+	})
+}
+
+// Each batch asks for its locks before the last has released its own. A transaction of one shard
+// that conflicts with all of them still gets its turn.
+func TestBatchesLetBlockedWritePass(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		h, wide := st.sequencer(), deletes("a")
+		wide.Txn.Success[0].Delete.End = []byte("b")
+		var blocked *op
+		for i := 0; blocked == nil || blocked.reply == nil; i++ {
+			h.ask(puts(fmt.Sprint("a", i), "", fmt.Sprint("b", i), ""))
+			h.ask(puts(fmt.Sprint("c", i), "", fmt.Sprint("d", i), ""))
+			switch st.Round(); i {
+			case 50:
+				blocked = h.ask(wide)
+			case 200:
+				st.Failf("the delete still waits")
+			}
+		}
+		st.must(blocked.reply.Err)
+	})
+}
