@@ -371,7 +371,7 @@ func (w *world) step() {
 func (w *world) checkGroups() {
 	for _, g := range w.hub.groups.list {
 		for _, in := range g.index.list() {
-			if in.reader != &g.reader || w.hub.spanOf(in.req.Range) != g.shards {
+			if in.reader != &g.reader || in.span() != g.shards {
 				w.t.Fatalf("a watch of %v is in the group %v", in.req.Range, g.shards)
 			}
 		}
@@ -424,7 +424,7 @@ func TestRandomWorlds(t *testing.T) {
 			for w.hub.Process(w.now).Unfinished {
 			}
 			l, h := w.hub.Load(), w.hub
-			h.rpc.Cancel(&h.revisions.call)
+			h.rpc.Cancel(&h.tenant(kv.SystemShard).call)
 			h.Tick(w.now + wire.Instant(2*time.Second)) // a request for the map ends by itself
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
 				len(h.groups.list)+len(h.groups.byShards) > 0 ||
