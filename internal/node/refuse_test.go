@@ -50,7 +50,7 @@ func TestStartRefuses(t *testing.T) {
 			cfg.Cluster.Members = append([]Member{{"n2", freeAddr(t)}}, cfg.Cluster.Members...)
 		}, `the options say nodes "n1" "n2"`, kv.ErrInvalid},
 		{"newer format", func(t *testing.T, cfg *Config) {
-			write(t, cfg, "node.json", `{"format":4,"cluster":"1","name":"n1"}`)
+			write(t, cfg, "node.json", `{"format":99,"cluster":"1","name":"n1"}`)
 		}, "written by a newer version", kv.ErrInvalid},
 		{"another engine", func(_ *testing.T, cfg *Config) {
 			cfg.Engine, cfg.Durability = storage.Memory, DurabilityOS

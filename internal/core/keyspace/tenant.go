@@ -10,7 +10,7 @@ const (
 	tenantMarkBytes = 2 + tenantIDBytes
 )
 
-func tenantPrefix(buf []byte, tenant kv.ShardID) []byte {
+func tenantPrefix(buf []byte, tenant uint64) []byte {
 	buf = append(buf, byte(SpaceVersion), escape, escape)
 	for i := tenantIDBytes - 1; i >= 0; i-- {
 		buf = append(buf, byte(tenant>>(7*i))|0x80)
@@ -33,9 +33,9 @@ func ToTenant(buf []byte, tenant kv.ShardID, key []byte) []byte {
 	case !tenant.IsTenant() || !IsDefaultVersion(key):
 		return append(buf, key...)
 	case len(key) == 1:
-		return tenantPrefix(buf, tenant+1)
+		return tenantPrefix(buf, uint64(tenant)+1)
 	}
-	return append(tenantPrefix(buf, tenant), key[1:]...)
+	return append(tenantPrefix(buf, uint64(tenant)), key[1:]...)
 }
 
 // FromTenant is the inverse of ToTenant for the key of a tenant's version.

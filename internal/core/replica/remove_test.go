@@ -22,7 +22,7 @@ func (e *reclaiming) Reclaim(engine.Span, int64) { e.spans++ }
 
 // The system shard has a range without bounds, but none of its keys.
 func TestDeleteReclaimsOwnKeys(t *testing.T) {
-	for shard, want := range map[kv.ShardID]int{kv.SystemShard: 0, 1: 1} {
+	for shard, want := range map[kv.ShardID]int{kv.SystemShard: 0, 1: 2} { // versions, history
 		e := &reclaiming{Engine: memory.New()}
 		desc := placement.NewDescriptor(placement.Shard{ID: shard, Nodes: []kv.NodeID{1}})
 		if err := deleteState(e, &desc, desc.Range()); err != nil || e.spans != want {
