@@ -61,11 +61,17 @@ func (l *latencies) target() time.Duration { return l.base*5/4 + queueDelay }
 // load returns latency ÷ target for this round.
 func (l *latencies) load() float64 { return float64(l.all.mean()) / float64(l.target()) }
 
-func (l *latencies) endRound(endsProbe bool) {
+func (l *latencies) endRound(probeRounds int) {
 	if l.all.count > 0 && l.all.mean() < l.base {
 		l.base += (l.all.mean() - l.base) / 4
 	}
-	if l.unloaded.count > 0 && (endsProbe || l.base == 0) {
+	switch {
+	case l.unloaded.count == 0:
+	case l.base == 0: // a guess until the first probe: other nodes may have filled the queues
+		*l = latencies{base: l.unloaded.mean()}
+	case probeRounds == 2 && l.all.count > 0: // the next round has better samples
+		l.unloaded = durations{}
+	case probeRounds == 1:
 		mean := l.unloaded.mean()
 		*l = latencies{base: min(mean, cmp.Or(l.probed, mean)), probed: mean}
 	}
@@ -91,13 +97,14 @@ func (w *costWindow) observe(t *Turn, now time.Time) {
 	if l.all.add(min(took, outlierTargets*l.target())); t.unloaded {
 		l.unloaded.add(took)
 	}
-	if t.began.Before(w.roundBegan) || now.Sub(w.roundBegan) < roundMin {
+	beginsProbe := w.probeRounds == 0 && now.Truncate(probeInterval).After(w.roundBegan)
+	if !beginsProbe && (t.began.Before(w.roundBegan) || now.Sub(w.roundBegan) < roundMin) {
 		return
 	}
 	switch load := w.endRound(); {
 	case w.probeRounds > 0:
 		w.probeRounds--
-	case now.Truncate(probeInterval).After(w.roundBegan):
+	case beginsProbe:
 		w.probeRounds = 2
 	default:
 		w.resize(load, now.Sub(w.roundBegan))
@@ -114,7 +121,7 @@ func (w *costWindow) endRound() (load float64) {
 		for length := range w.classes[kind] {
 			l := &w.classes[kind][length]
 			sum, count = sum+l.load()*float64(l.all.count), count+float64(l.all.count)
-			l.endRound(w.probeRounds == 1)
+			l.endRound(w.probeRounds)
 		}
 	}
 	return max(sum/count, writes)
