@@ -10,12 +10,20 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
+// Found describes the tenant that FromBackup has written.
+type Found struct {
+	backup.Tenant
+	// Entry is its entry among the backup's users.
+	Entry auth.Tenant
+}
+
 // FromBackup writes one tenant of a backup to an empty file, as a snapshot without users. That is
 // compacted at the revision after the tenant's. From a backup without users, such as a tenant's
 // own, it takes all keys, and returns only their revision. name is for errors.
 func FromBackup(
 	name string, src io.Reader, tenant string, file *os.File, opts Options,
-) (backup.Tenant, error) {
+) (Found, error) {
+	var entry auth.Tenant
 	c := &converter{writer: newWriter(file, opts), sorter: filesort.New(opts.Temp)}
 	defer func() { c.sorter.Close() }()
 	to := c.sink()
@@ -23,7 +31,8 @@ func FromBackup(
 		c.found.Revision = h.Revision
 		return nil
 	}
-	to.Users = func(*auth.Tables) error {
+	to.Users = func(t *auth.Tables) error {
+		entry, _ = t.Tenant(tenant) // without one it has no section either
 		if tenant != auth.DefaultTenant {
 			c.reset()
 		}
@@ -37,12 +46,12 @@ func FromBackup(
 		return c.sink()
 	}
 	if _, err := backup.Read(name, src, to); err != nil {
-		return c.found, err
+		return Found{}, err
 	}
 	if c.found.Revision == 0 {
-		return c.found, backup.NoTenant(name, tenant)
+		return Found{}, backup.NoTenant(name, tenant)
 	}
-	return c.found, c.write(file)
+	return Found{c.found, entry}, c.write(file)
 }
 
 type converter struct {

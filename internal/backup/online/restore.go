@@ -60,7 +60,10 @@ func (j *restoreJob) run(ctx context.Context) error {
 		return err
 	}
 	quota, err := j.quota(ctx)
-	n := auth.NewTenant{Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Prepare: j.fill}
+	n := auth.NewTenant{
+		Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Share: j.src.saved.Share,
+		Prepare: j.fill,
+	}
 	if err == nil && j.done.Created && len(n.Users) == 0 {
 		j.done.User, j.done.Password = old.Name, rand.Text()
 		n.PasswordHash, err = j.Users.HashPassword(ctx, j.done.Password)

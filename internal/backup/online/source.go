@@ -25,6 +25,8 @@ const sourceName = "the backup"
 type Source struct {
 	// old is the tenant to replace. It has only a name if there is none.
 	old auth.Tenant
+	// saved is the tenant's entry in a cluster's backup, and else zero.
+	saved auth.Tenant
 	// file is a temporary snapshot in etcd's format.
 	file *os.File
 	// revision is that of the keys. quotaBytes is 0 if the backup does not tell it.
@@ -76,9 +78,9 @@ func (s *Service) load(
 	case etcdfile.Begins(head):
 		_, err = io.Copy(file, in)
 	default:
-		var found backup.Tenant
+		var found etcdfile.Found
 		found, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
-		src.revision, src.quotaBytes = found.Revision, found.QuotaBytes
+		src.revision, src.quotaBytes, src.saved = found.Revision, found.QuotaBytes, found.Entry
 	}
 	if err == nil {
 		err = src.verify()
@@ -95,6 +97,11 @@ func (s *Service) load(
 
 // verify checks the file, and that a tenant with a prefix gets no keys that nobody could reach.
 func (src *Source) verify() error {
+	if src.old.Shard == 0 && src.old.Name == src.saved.Name && len(src.saved.Prefix) > 0 {
+		return kv.Invalid("the tenant had the prefix %q, and a new one would have none. First add "+
+			"its user and role anew, which makes the tenant; or restore it under another name "+
+			"with --from-tenant", src.saved.Prefix)
+	}
 	check := func(v *etcdfile.Version) error {
 		if !bytes.HasPrefix(v.Key, src.old.Prefix) {
 			return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix %q; "+

@@ -169,6 +169,10 @@ func newTenantSet() *cobra.Command {
 			!cmd.Flags().Changed("quota") && !flags.share.given() {
 			return term.Usagef("nothing to set: give --quota, --for, --weight or a limit")
 		}
+		if cmd.Flags().Changed("quota") && flags.quotaBytes == 0 {
+			return term.Usagef("--quota: a tenant always has one, of up to %dGiB",
+				kv.TenantQuotaMax>>30)
+		}
 		set := func(ctx context.Context, client *httpclient.Client) (kvjson.Tenant, error) {
 			t, err := client.Tenant(ctx, args[0])
 			if err != nil {

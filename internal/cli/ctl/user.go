@@ -68,6 +68,9 @@ func userLines(u kvjson.User) []string {
 	if u.Roles != nil && len(*u.Roles) > 0 {
 		text = strings.Join(*u.Roles, ", ")
 	}
+	if u.Tenant != "" {
+		text += "; tenant " + u.Tenant
+	}
 	if u.Share != nil {
 		text += " (" + shareText(*u.Share) + ")"
 	}
