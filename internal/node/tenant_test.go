@@ -55,11 +55,11 @@ func putInto(t *testing.T, s kv.Store, key, value string) kv.Revision {
 func wantContents(t *testing.T, s kv.Store, want string) {
 	t.Helper()
 	resp, err := s.Range(t.Context(), kv.RangeRequest{})
-	got := resp.Revision.String()
+	got := []byte(resp.Revision.String())
 	for _, pair := range resp.KVs {
-		got += fmt.Sprintf(" %s=%s", pair.Key, pair.Value)
+		got = fmt.Appendf(got, " %s=%s", pair.Key, pair.Value)
 	}
-	if err != nil || got != want {
+	if err != nil || string(got) != want {
 		t.Fatalf("got %q, %v; want %q", got, err, want)
 	}
 }
