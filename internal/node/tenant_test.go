@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // newTenantCluster returns ready nodes with three replicas of each shard at most.
@@ -65,6 +66,7 @@ func wantContents(t *testing.T, s kv.Store, want string) {
 }
 
 func TestTenantConformance(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTenantCluster(t, 3, DurabilityMemory)
 	ids := []kv.ShardID{addTenant(t, c.nodes[0], 0), addTenant(t, c.nodes[1], 0)}
