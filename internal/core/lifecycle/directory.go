@@ -168,11 +168,7 @@ func (m *Machine) hasNoReplica() bool {
 
 // groups returns the nodes of each shard that the node has in a new cluster.
 func (m *Machine) groups() (list [][]kv.NodeID) {
-	first := m.cfg.First
-	if m.isRestored() && len(m.state.Map.Nodes) == 0 {
-		first = m.state.Map // it has the backup's tenants
-	}
-	for _, s := range first.ShardsOn(m.state.Self.ID) {
+	for _, s := range m.firstMap().ShardsOn(m.state.Self.ID) {
 		list = append(list, s.Nodes)
 	}
 	return list

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -21,6 +22,14 @@ const leaderGrace = 3 * time.Second
 func (m *Machine) isRestored() bool { return m.desc.Origin != "" }
 
 func (m *Machine) lacksBackup() bool { return m.cfg.NeedsBackup && !m.isRestored() }
+
+// firstMap returns the map with which the node's cluster begins.
+func (m *Machine) firstMap() *placement.Map {
+	if m.isRestored() && len(m.state.Map.Nodes) == 0 {
+		return m.state.Map // it has the backup's tenants
+	}
+	return m.cfg.First
+}
 
 // replacesCluster reports whether a restore or a recovery has made the node's cluster.
 func (m *Machine) replacesCluster() bool { return m.isRestored() || m.state.Founding.Restored }

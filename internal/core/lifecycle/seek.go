@@ -119,8 +119,8 @@ func (m *Machine) enterAsListed(home *Report) Step {
 // shardsChanged reports whether the node's shards, or their nodes, differ from a new cluster's.
 func (m *Machine) shardsChanged(home *Report) bool {
 	nodes := func(s *placement.Shard) []kv.NodeID { return slices.Sorted(slices.Values(s.Nodes)) }
-	self := m.state.Self.ID
-	return home.Map != nil && !slices.EqualFunc(home.Map.ShardsOn(self), m.cfg.First.ShardsOn(self),
+	self, first := m.state.Self.ID, m.firstMap()
+	return home.Map != nil && !slices.EqualFunc(home.Map.ShardsOn(self), first.ShardsOn(self),
 		func(a, b *placement.Shard) bool {
 			return a.ID == b.ID && slices.Equal(nodes(a), nodes(b))
 		})
