@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -191,7 +192,7 @@ var onlyFounding = member.Founding{Directories: []member.Directory{{}}}
 func (n *node) memberConfig() member.Config {
 	cfg := member.Config{
 		Cluster: n.c.growth.id, Engine: n.engine, Logger: n.c.trace.logger(n.id),
-		Kinds:     replica.EntryKindMax,
+		Level:     feature.Current,
 		Self:      wire.Node{ID: n.id, Name: n.id.String(), Incarnation: n.directory},
 		Bootstrap: n.found,
 	}
@@ -239,7 +240,7 @@ func (n *node) work(restarted bool) {
 		if err != nil {
 			n.c.failf("%v: open worker %d: %v", n.id, i, err)
 		}
-		w.Replicas().SetFounders(n.c.cfg.founders(), id.FoundingKinds())
+		w.Replicas().SetFounders(n.c.cfg.founders(), id.FoundingLevel())
 		t := &thread{node: n, boot: n.boot, worker: w}
 		n.threads = append(n.threads, t)
 		if !restarted {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -49,7 +49,7 @@ func (c *testCluster) holdInFlush(n *Node) (release func()) {
 	peers := slices.AppendSeq([]kv.NodeID{newcomer}, maps.Keys(n.membership.state().peers))
 	reopened, err := member.Open(member.Config{
 		Cluster: n.dir.Desc.Cluster, Self: n.self, Peers: peers, Engine: held,
-		Kinds: replica.EntryKindMax, Logger: n.log,
+		Level: feature.Current, Logger: n.log,
 	})
 	if err != nil {
 		c.t.Fatal(err)

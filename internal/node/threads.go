@@ -122,7 +122,7 @@ func (n *Node) startThreads() error {
 		if err != nil {
 			return err
 		}
-		w.Replicas().SetFounders(n.cfg.Cluster.layout().Nodes, identity.FoundingKinds())
+		w.Replicas().SetFounders(n.cfg.Cluster.layout().Nodes, identity.FoundingLevel())
 		w.Replicas().Campaign()
 		t.worker, list[i] = w, t
 		t.clock.set(n.cfg.hooks.clock())

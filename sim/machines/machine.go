@@ -11,10 +11,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
@@ -142,7 +142,7 @@ func (m *machine) restore(checksum uint64) {
 	id := member.Identity{
 		Format: member.Format, Cluster: s.Cluster ^ kv.ClusterID(checksum), Name: m.name,
 		Node:        kv.NodeID(max(0, slices.Index(m.flags.founders, m)) + 1),
-		Incarnation: s.Self.Incarnation, Kinds: replica.EntryKindMax,
+		Incarnation: s.Self.Incarnation, Level: feature.Current,
 	}
 	b := m.disk.engine.NewBatch()
 	m.must(lifecycle.Bootstrap(b, s.First, id.Node))

@@ -37,7 +37,7 @@ func (p *process) openStore() {
 		Bounds: replica.DefaultBounds(), Restarted: p.restarted, Logger: discard,
 	}, p.clock())
 	p.must(err)
-	w.Replicas().SetFounders(p.shards.System.Nodes, id.FoundingKinds())
+	w.Replicas().SetFounders(p.shards.System.Nodes, id.FoundingLevel())
 	w.Replicas().Campaign()
 	p.store = &store{process: p, worker: w, log: log, waiting: map[uint64]func(worker.Reply){}}
 	p.store.tellPeers()

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -130,7 +131,7 @@ func (m *Machine) Open(now wire.Instant, e engine.Engine) error {
 	cfg := member.Config{
 		Cluster: s.Cluster, Self: s.Self, Engine: e, Groups: m.groups(), ByQuorum: m.cfg.ByQuorum,
 		Bootstrap: func(b engine.Batch) error { return Bootstrap(b, m.cfg.First, s.Self.ID) },
-		Kinds:     replica.EntryKindMax, Logger: m.cfg.Logger, HasNoReplica: m.hasNoReplica,
+		Level:     feature.Current, Logger: m.cfg.Logger, HasNoReplica: m.hasNoReplica,
 	}
 	if m.isRestored() {
 		cfg.Bootstrap, cfg.Discard = nil, discard

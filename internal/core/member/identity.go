@@ -24,11 +24,10 @@ type Identity struct {
 	Name        string         `json:"name"`
 	Incarnation kv.Incarnation `json:"incarnation,string"`
 	Role        wire.Role      `json:"role"`
-	// Kinds is the highest kind of log entry of the release that made the directory; 0 for
-	// earlier ones, which did not record it.
-	Kinds wire.EntryKind `json:"kinds,omitempty"`
-	// FoundersKinds is what a peer has told a replacement: the Kinds of the founders.
-	FoundersKinds wire.EntryKind `json:"founding,omitempty"`
+	// Level is the feature level of the release that made the directory; 0 for 0.1.0.
+	Level wire.Level `json:"kinds,omitempty"`
+	// FoundersLevel is what a peer has told a replacement: the Level of the founders.
+	FoundersLevel wire.Level `json:"founding,omitempty"`
 	// Founding does not exist until the node has entered a cluster, nor in earlier releases.
 	Founding Founding `json:"founded,omitzero"`
 	// FoundsAlone is true if a restore was told to ignore that the settings join a cluster.
@@ -47,12 +46,12 @@ func (id Identity) ReplicaIncarnation() kv.Incarnation {
 	return replicaIncarnation(id.Role, id.Incarnation)
 }
 
-// FoundingKinds returns the highest kind of log entry with which the cluster began, 0 if unknown.
-func (id Identity) FoundingKinds() wire.EntryKind {
+// FoundingLevel returns the feature level with which the cluster began, 0 if unknown.
+func (id Identity) FoundingLevel() wire.Level {
 	if id.Role == wire.RoleFounder {
-		return id.Kinds
+		return id.Level
 	}
-	return id.FoundersKinds
+	return id.FoundersLevel
 }
 
 func replicaIncarnation(role wire.Role, inc kv.Incarnation) kv.Incarnation {

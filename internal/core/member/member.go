@@ -23,8 +23,8 @@ type Config struct {
 	Self    wire.Node
 	// Peers are the other nodes of the cluster.
 	Peers []kv.NodeID
-	// Kinds is the highest kind of log entry that this node can apply.
-	Kinds wire.EntryKind
+	// Level is this node's feature level.
+	Level wire.Level
 	// Groups has the nodes of each Raft group to which Self will belong.
 	Groups [][]kv.NodeID
 	// ByQuorum lets a directory of the founding become a founder with a bare quorum.
@@ -50,8 +50,8 @@ type Greeting struct {
 type Peer struct {
 	Node wire.Node
 	Role wire.Role
-	// Kinds is the highest kind of log entry that it can apply.
-	Kinds wire.EntryKind
+	// Level is its feature level.
+	Level wire.Level
 }
 
 // ReplicaIncarnation returns the incarnation in the peer's entries of shard
@@ -86,7 +86,7 @@ func Open(cfg Config) (*Member, error) {
 	if !ok {
 		id = Identity{
 			Format: Format, Cluster: cfg.Cluster, Node: cfg.Self.ID, Name: cfg.Self.Name,
-			Incarnation: cfg.Self.Incarnation, Kinds: cfg.Kinds,
+			Incarnation: cfg.Self.Incarnation, Level: cfg.Level,
 		}
 		if err := WriteIdentity(cfg.Engine, id); err != nil {
 			return nil, err
@@ -195,7 +195,7 @@ func (m *Member) greet(to kv.NodeID, reply bool, known kv.Incarnation) Greeting 
 	self.Incarnation = cmp.Or(m.confirmed[to], self.Incarnation)
 	return Greeting{To: to, Message: wire.Message{Greeting: &wire.Greeting{
 		Node: self, Role: m.id.Role, Reply: reply, Known: known,
-		Kinds: m.cfg.Kinds, FoundersKinds: m.id.FoundingKinds(),
+		Level: m.cfg.Level, FoundersLevel: m.id.FoundingLevel(),
 	}}}
 }
 
@@ -205,7 +205,7 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if from != g.Node.ID || !slices.Contains(m.cfg.Peers, from) {
 		return nil, nil
 	}
-	if err := m.learnFoundersKinds(g.FoundersKinds); err != nil {
+	if err := m.learnFoundersLevel(g.FoundersLevel); err != nil {
 		return nil, err
 	}
 	if g.Role == wire.RoleReplacement {
@@ -234,12 +234,12 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	return []Greeting{m.greet(from, true, before)}, nil
 }
 
-// learnFoundersKinds records with which release the cluster began, unless the node knows that.
-func (m *Member) learnFoundersKinds(kinds wire.EntryKind) error {
-	if kinds == 0 || m.id.FoundersKinds != 0 || m.id.Role == wire.RoleFounder {
+// learnFoundersLevel records with which release the cluster began, unless the node knows that.
+func (m *Member) learnFoundersLevel(level wire.Level) error {
+	if level == 0 || m.id.FoundersLevel != 0 || m.id.Role == wire.RoleFounder {
 		return nil
 	}
-	m.id.FoundersKinds = kinds
+	m.id.FoundersLevel = level
 	if m.id.Role == wire.RoleUndecided {
 		return nil // it is stored with the role
 	}
@@ -251,7 +251,7 @@ func (m *Member) meet(g *wire.Greeting) error {
 	if m.recorded[g.Node.ID] != g.Node.Incarnation || g.Role == wire.RoleUndecided {
 		return nil
 	}
-	m.peers[g.Node.ID] = Peer{Node: g.Node, Role: g.Role, Kinds: g.Kinds}
+	m.peers[g.Node.ID] = Peer{Node: g.Node, Role: g.Role, Level: g.Level}
 	return m.recordClient(g.Node)
 }
 

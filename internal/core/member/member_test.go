@@ -172,7 +172,7 @@ func TestFoundingReleaseIsLearnedLater(t *testing.T) {
 	open := func() *Member {
 		m, err := Open(Config{
 			Cluster: cluster, Self: wire.Node{ID: 2, Incarnation: 20}, Peers: []kv.NodeID{1},
-			Kinds: 30, Engine: e,
+			Level: 30, Engine: e,
 		})
 		if err == nil {
 			err = m.Enter(founding, false)
@@ -183,15 +183,15 @@ func TestFoundingReleaseIsLearnedLater(t *testing.T) {
 		return m
 	}
 	m := open()
-	if got := m.Identity().FoundingKinds(); got != 0 {
-		t.Fatalf("it takes the founders to know kinds up to %d", got)
+	if got := m.Identity().FoundingLevel(); got != 0 {
+		t.Fatalf("it takes the founders to have level %d", got)
 	}
-	greeting := &wire.Greeting{Node: wire.Node{ID: 1}, Reply: true, FoundersKinds: 25}
+	greeting := &wire.Greeting{Node: wire.Node{ID: 1}, Reply: true, FoundersLevel: 25}
 	if _, err := m.Receive(1, greeting); err != nil {
 		t.Fatal(err)
 	}
 	e = e.Crash(rand.New(rand.NewPCG(1, 1)))
-	if got := open().Greetings()[0].Message.Greeting.FoundersKinds; got != 25 {
+	if got := open().Greetings()[0].Message.Greeting.FoundersLevel; got != 25 {
 		t.Errorf("after a crash it tells %d, want 25", got)
 	}
 }

@@ -41,11 +41,10 @@ type Shard struct {
 	// Replicas is set for the system shard: how many replicas each shard should have. It is 0
 	// until the map lists the nodes, and in maps that earlier versions wrote.
 	Replicas int `json:",omitempty"`
-	// Kinds is set for the system shard, by its leader: the highest kind of log entry that all
-	// members could apply when this map was made. It holds for a node until that tells its own.
-	// It is 0 in the first map, since any node may still go back to the first release, and in
-	// maps that earlier versions proposed.
-	Kinds wire.EntryKind `json:",omitempty"`
+	// Level is set for the system shard, by its leader: the lowest feature level of all members
+	// when this map was made. It holds for a node until that tells its own. It is 0 in the first
+	// map, since any node may still go back to 0.1.0, and in maps proposed before 0.2.0.
+	Level wire.Level `json:"Kinds,omitempty"`
 	// LastTenant is set for the system shard: the highest ID that a tenant has had.
 	LastTenant kv.ShardID `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.
@@ -294,10 +293,10 @@ func DecodeMap(data []byte) (Map, error) {
 	return m, m.Validate()
 }
 
-// Proposal encodes m for a request to replace the map. Its Kinds are never 0, which lets the leader
-// set them. Earlier versions propose none, and take any difference in the answer for a failure.
+// Proposal encodes m for a request to replace the map. Its Level is never 0, which lets the leader
+// set it. Builds before 0.2.0 propose none, and take any difference in the answer for a failure.
 func (m *Map) Proposal() []byte {
 	next := *m
-	next.System.Kinds = max(1, next.System.Kinds)
+	next.System.Level = max(1, next.System.Level)
 	return next.Encode()
 }

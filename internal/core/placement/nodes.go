@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -59,15 +58,6 @@ func (m *Map) IsGone(id kv.NodeID) bool {
 // HasLeaving reports whether any node is leaving.
 func (m *Map) HasLeaving() bool {
 	return slices.ContainsFunc(m.Nodes, func(n Node) bool { return n.State == NodeLeaving })
-}
-
-// KindsOf returns the highest kind of log entry that a member can apply: what it has told since
-// this node started, or else what the map has recorded.
-func (m *Map) KindsOf(id kv.NodeID, told map[kv.NodeID]wire.EntryKind) wire.EntryKind {
-	if kinds, ok := told[id]; ok {
-		return kinds
-	}
-	return m.System.Kinds
 }
 
 // Named returns the current member with a name, nil if there is none.

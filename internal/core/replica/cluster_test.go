@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -33,8 +34,8 @@ type cluster struct {
 	// messages are the messages in transit, in the order sent.
 	messages []message
 	streams  []stream
-	// kinds is the highest kind of log entry that all nodes can apply.
-	kinds wire.EntryKind
+	// support says which features the replicas may use.
+	support feature.Support
 	// cut has the cut links, held the types of messages that stay in transit.
 	cut  map[[2]kv.NodeID]bool
 	held map[raftpb.MessageType]bool
@@ -157,7 +158,7 @@ func (s *testNode) open(restarted bool) {
 	}
 	s.replica, err = Open(cfg, s.c.now)
 	s.c.must(err)
-	s.replica.SetEntryKinds(s.c.kinds)
+	s.replica.SetSupport(s.c.support)
 }
 
 // crash ends the process, and drops unsynced data.

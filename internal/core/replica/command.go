@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -63,22 +62,6 @@ const (
 	kindFollow       = 20
 	kindTenantMap    = 21
 )
-
-// EntryKindMax is the highest kind of entry that this release can apply. A new kind is
-// written only once all nodes have reported that they can apply it: see SetEntryKinds.
-const EntryKindMax wire.EntryKind = kindTenantMap
-
-// EntryKindTenants is the first kind of the releases that have tenants.
-const EntryKindTenants wire.EntryKind = kindTenantMap
-
-// EntryKindMap is the kind that replaces the cluster's map.
-const EntryKindMap wire.EntryKind = kindMap
-
-// EntryKindClear is the kind that deletes a range in parts.
-const EntryKindClear wire.EntryKind = kindClear
-
-// EntryKindBatch is the higher of the kinds that commit a batch of transactions.
-const EntryKindBatch wire.EntryKind = kindResolveBatch
 
 // effect is one transaction's writes, as the log holds it.
 type effect struct {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
@@ -128,23 +129,18 @@ func DefaultBounds() Bounds {
 	}
 }
 
-const (
-	// kindLong is the first kind of the releases whose messages can carry an effect of more
-	// than shortEffectBytesMax.
-	kindLong            = kindFollow
-	shortEffectBytesMax = 8 << 20
-)
+// shortEffectBytesMax is what messages can carry without feature.LongValues.
+const shortEffectBytesMax = 8 << 20
 
-// CheckEffect returns kv.ErrTooLarge unless an effect of so many bytes may go into the log. kinds
-// is the highest kind of entry that all nodes can apply.
-func (b *Bounds) CheckEffect(bytes int, kinds wire.EntryKind) error {
+// CheckEffect returns kv.ErrTooLarge unless an effect of so many bytes may go into the log.
+func (b *Bounds) CheckEffect(bytes int, support feature.Support) error {
 	const text = "%w: its changes take %d bytes of log, the limit is %d"
 	switch {
 	case bytes > b.EffectBytesMax:
 		return fmt.Errorf(text+"; make them in parts", kv.ErrTooLarge, bytes, b.EffectBytesMax)
-	case bytes > shortEffectBytesMax && kinds < kindLong:
-		return fmt.Errorf(text+" until all nodes are known to be upgraded",
-			kv.ErrTooLarge, bytes, shortEffectBytesMax)
+	case bytes > shortEffectBytesMax && !support.Has(feature.LongValues):
+		return fmt.Errorf(text+"; %v",
+			kv.ErrTooLarge, bytes, shortEffectBytesMax, support.Check(feature.LongValues))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -125,9 +126,8 @@ func (f *following) evaluate(req wire.Follow) (_ wire.Follow, err error) {
 	switch {
 	case req.Op == wire.FollowReplay:
 		req.Changes, err = f.link(&req)
-	case req.Op == wire.FollowSet && f.mode.Epoch == 0 && f.entryKinds < kindFollow:
-		err = kv.Because(kv.ErrNotReady, "a cluster can follow or be fenced once all its nodes "+
-			"are connected, and have a version of Miruvor that can do it")
+	case req.Op == wire.FollowSet && f.mode.Epoch == 0 && !f.support.Has(feature.Following):
+		err = f.support.Check(feature.Following)
 	case req.Mode != wire.ModePrimary && f.hasTenants():
 		err = kv.Invalid("a cluster with tenants neither follows nor is fenced as a whole; move " +
 			"each tenant by itself, with miruvor tenant create --follow")

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -60,8 +61,8 @@ type group struct {
 
 	closed   closedTracker
 	applying applyQueue
-	// entryKinds is the highest kind of log entry that all nodes can apply.
-	entryKinds wire.EntryKind
+	// support says which features the cluster may use.
+	support feature.Support
 	// seq is the last sequence number. It orders all requests of this replica.
 	seq uint64
 }

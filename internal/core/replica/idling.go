@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -185,7 +186,7 @@ func (i *Idling) mustProbe(now wire.Instant) bool {
 func (i *Idling) Takes(now wire.Instant, id kv.ReplicaID) bool {
 	agreed, answered := i.agreed[id]
 	if i.role.crowded {
-		return agreed || !answered || i.entryKinds >= kindMerge
+		return agreed || !answered || i.support.Has(feature.CrowdedIdling)
 	}
 	return agreed && i.responsive(now, id)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -205,9 +206,9 @@ func (s *story) cluster() {
 	s.c = startCluster(s.t, int(s.number("nodes", 3)), Config{
 		Bounds: bounds, ReadMode: mode, SelfSequenced: s.d.HasArg("own"),
 	})
-	s.c.kinds = wire.EntryKind(s.number("kinds", 0))
+	s.c.support = feature.All(wire.Level(s.number("level", 0)))
 	for _, n := range s.c.nodes {
-		n.replica.SetEntryKinds(s.c.kinds)
+		n.replica.SetSupport(s.c.support)
 	}
 }
 

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -133,6 +134,5 @@ func (r *Replica) PauseWrites(paused bool, out *Output) {
 	r.queue.evaluate(out)
 }
 
-// SetEntryKinds sets the highest kind of log entry that all nodes can apply. Without
-// kindClear a deleted range is an effect that lists its keys, or is refused for its size.
-func (r *Replica) SetEntryKinds(kinds wire.EntryKind) { r.entryKinds = kinds }
+// SetSupport sets which features the cluster may use. At first it may use none.
+func (r *Replica) SetSupport(s feature.Support) { r.support = s }

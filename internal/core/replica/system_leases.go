@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -35,8 +36,8 @@ func (l *LeaseRecords) stepDown(*Output) { l.batch = 0 }
 // numbered from 1.
 func (l *LeaseRecords) Propose(batch uint64, changes []LeaseChange) bool {
 	for _, c := range changes {
-		if c.Record != nil && l.entryKinds < kindMerge {
-			c.Record.FirstFuture = 0 // some of these versions would wait for such a shard
+		if c.Record != nil && !l.support.Has(feature.InheritedLeases) {
+			c.Record.FirstFuture = 0 // a node without the feature may wait for such a shard
 		}
 	}
 	return l.proposeEntry(appendLeases(nil, batch, changes))

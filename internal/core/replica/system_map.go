@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -19,27 +20,11 @@ type ClusterMap struct {
 	reads      *reads
 	oracleMark *OracleMark
 	stored     *placement.Map
-	// kinds has the highest kinds of log entries that other nodes can apply.
-	kinds map[kv.NodeID]wire.EntryKind
+	levels     *placement.Levels
 }
 
-// SetKinds gives the component the worker's map of kinds, which may change.
-func (c *ClusterMap) SetKinds(kinds map[kv.NodeID]wire.EntryKind) { c.kinds = kinds }
-
-// commonKinds returns the highest kind of log entry that all members can apply. A node without
-// replicas counts too: it may change the map.
-func (c *ClusterMap) commonKinds() wire.EntryKind {
-	if len(c.stored.Nodes) == 0 {
-		return c.entryKinds // those of all founders
-	}
-	lowest := EntryKindMax
-	for _, n := range c.stored.Nodes {
-		if n.ID != c.cfg.Node && n.State != placement.NodeGone {
-			lowest = min(lowest, c.stored.KindsOf(n.ID, c.kinds))
-		}
-	}
-	return lowest
-}
+// SetLevels gives the component the worker's levels, which may change.
+func (c *ClusterMap) SetLevels(levels *placement.Levels) { c.levels = levels }
 
 // mapWaitsMax is far more than operators change at a time.
 const mapWaitsMax = 64
@@ -92,45 +77,41 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 	// This comes first: the other checks mean nothing for a change of an old map.
 	case next.Version() != c.stored.Version()+1:
 		c.answer(from, &wire.Response{Code: wire.CodeConflict}, out)
-	// Later maps are as safe as the first one, even if a node is lost or was never started.
-	case c.entryKinds == 0 && len(c.stored.Nodes) == 0:
-		c.fail(from, kv.Because(kv.ErrNotReady, "nodes can join and leave once all nodes of "+
-			"the cluster are connected, and have a version of Miruvor that can do it"), out)
-	case c.entryKinds < kindMap && len(c.stored.Nodes) == 0:
-		c.fail(from, kv.Invalid("a node has an earlier version of Miruvor, with which no "+
-			"nodes can join or leave, and no shards change"), out)
 	case next.PlansMore(c.stored) && c.mode.Mode != wire.ModePrimary:
 		c.fail(from, kv.Invalid("no shard is split while the cluster follows or is fenced"), out)
-	case next.PlansMore(c.stored) && c.entryKinds < kindDivide:
-		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be split once all nodes are "+
-			"connected, and have a version of Miruvor that can do it"), out)
-	case next.PlansMerge() && !c.stored.PlansMerge() &&
-		min(c.entryKinds, c.commonKinds()) < kindMerge:
-		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be merged once all nodes are "+
-			"connected, and have a version of Miruvor that can do it"), out)
 	case next.System.LastTenant < c.stored.System.LastTenant:
-		c.fail(from, kv.Invalid("a version of Miruvor without tenants can't change the map"), out)
+		c.fail(from, feature.Tenants.Missing(), out)
 	case next.System.LastTenant > c.stored.System.LastTenant && c.mode.Mode != wire.ModePrimary:
 		c.fail(from, kv.Invalid("no tenant is added while the cluster follows or is fenced"), out)
-	case next.System.LastTenant != 0 && c.stored.System.LastTenant == 0 &&
-		min(c.entryKinds, c.commonKinds()) < kindTenantMap:
-		c.fail(from, kv.Because(kv.ErrNotReady, "the first tenant can be added once all nodes "+
-			"are connected, and have a version of Miruvor with tenants"), out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
-		if kinds := c.commonKinds(); next.System.Kinds != 0 && kinds != next.System.Kinds {
-			next.System.Kinds = kinds
-			data = next.Encode()
-		}
-		kind := byte(kindMap)
-		if next.System.LastTenant != 0 {
-			kind = kindTenantMap
-		}
-		c.propose(now, from, func(seq uint64) []byte {
-			return append(binary.AppendUvarint([]byte{kind}, seq), data...)
-		}, out)
+		c.proposeMap(now, from, &next, data, out)
 	}
+}
+
+// proposeMap proposes next, which data encodes, if the nodes have the features that it needs.
+func (c *ClusterMap) proposeMap(
+	now wire.Instant, from Origin, next *placement.Map, data []byte, out *Output,
+) {
+	support := c.levels.Support(c.stored) // the worker's map may lack a member
+	for _, f := range next.NewFeatures(c.stored) {
+		if err := support.Check(f); err != nil {
+			c.fail(from, err, out)
+			return
+		}
+	}
+	if level := support[feature.Members]; next.System.Level != 0 && level != next.System.Level {
+		next.System.Level = level
+		data = next.Encode()
+	}
+	kind := byte(kindMap)
+	if next.System.LastTenant != 0 {
+		kind = kindTenantMap
+	}
+	c.propose(now, from, func(seq uint64) []byte {
+		return append(binary.AppendUvarint([]byte{kind}, seq), data...)
+	}, out)
 }
 
 // apply replaces the map, unless another one was first.

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -52,12 +53,8 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 			r.Data = nil
 		}
 		s.reads.confirm(now, from, recordResponse(r), out)
-	case s.entryKinds == 0 && len(s.stored) == 0:
-		s.fail(from, kv.Because(kv.ErrNotReady, "the first user can be added once all nodes of "+
-			"the cluster are connected, and have a version of Miruvor with users"), out)
-	case s.entryKinds < kindRecord && len(s.stored) == 0:
-		s.fail(from, kv.Invalid(
-			"a node has an earlier version of Miruvor, which has no users and roles"), out)
+	case len(s.stored) == 0 && !s.support.Has(feature.Records):
+		s.fail(from, s.support.Check(feature.Records), out)
 	case len(s.waiting) >= recordWaitsMax:
 		s.fail(from, kv.ErrTooManyRequests, out)
 	default:

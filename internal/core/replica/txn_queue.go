@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -230,7 +231,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 		Assigned: max(q.revisions.lastAssigned, 1), Progress: &it.progress,
 	}
-	if q.entryKinds >= EntryKindClear {
+	if q.support.Has(feature.LargeDeletes) {
 		view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
 	}
 	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
@@ -240,7 +241,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Output) {
 	effect := mvcc.EffectBytes(eval.Writes)
 	if err == nil {
-		err = q.cfg.Bounds.CheckEffect(effect, q.entryKinds)
+		err = q.cfg.Bounds.CheckEffect(effect, q.support)
 	}
 	if dependsOnState(err) {
 		it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil

@@ -11,7 +11,7 @@ const (
 	greetingRole     = 2<<2 | kindUint
 	greetingReply    = 3<<2 | kindUint
 	greetingKnown    = 4<<2 | kindUint
-	greetingKinds    = 5<<2 | kindUint
+	greetingLevel    = 5<<2 | kindUint
 	greetingFounders = 6<<2 | kindUint
 	greetingFork     = 7<<2 | kindBytes
 )
@@ -21,8 +21,8 @@ func appendGreeting(buf []byte, g *Greeting) []byte {
 	buf = appendUint(buf, greetingRole, uint64(g.Role))
 	buf = appendBool(buf, greetingReply, g.Reply)
 	buf = appendUint(buf, greetingKnown, uint64(g.Known))
-	buf = appendUint(buf, greetingKinds, uint64(g.Kinds))
-	buf = appendUint(buf, greetingFounders, uint64(g.FoundersKinds))
+	buf = appendUint(buf, greetingLevel, uint64(g.Level))
+	buf = appendUint(buf, greetingFounders, uint64(g.FoundersLevel))
 	buf = appendString(buf, greetingFork, g.Fork)
 	return appendEnd(buf)
 }
@@ -39,10 +39,10 @@ func (r *reader) greeting() *Greeting {
 			out.Reply = r.bool()
 		case greetingKnown:
 			out.Known = kv.Incarnation(r.uint())
-		case greetingKinds:
-			out.Kinds = EntryKind(r.uintMax(math.MaxUint8))
+		case greetingLevel:
+			out.Level = Level(r.uintMax(math.MaxUint8))
 		case greetingFounders:
-			out.FoundersKinds = EntryKind(r.uintMax(math.MaxUint8))
+			out.FoundersLevel = Level(r.uintMax(math.MaxUint8))
 		case greetingFork:
 			out.Fork = r.string()
 		default:

@@ -236,18 +236,16 @@ type Greeting struct {
 	// had on record before, 0 if none.
 	Reply bool
 	Known kv.Incarnation
-	// Kinds is the highest kind of log entry that the sender can apply; 0 in the first
-	// release, which can apply kinds up to 10.
-	Kinds EntryKind
-	// FoundersKinds is the highest kind of the release with which the cluster began, 0 if the
-	// sender does not know it.
-	FoundersKinds EntryKind
+	// Level is the sender's feature level; 0 from 0.1.0.
+	Level Level
+	// FoundersLevel is the level with which the cluster began, 0 if the sender does not know it.
+	FoundersLevel Level
 	// Fork, unless empty, says why the cluster is the later side of a fork. The sender stops.
 	Fork string
 }
 
-// EntryKind is the kind of an entry in a shard's log. Package replica has the list.
-type EntryKind uint8
+// Level says which features a node has. Package feature has the table.
+type Level uint8
 
 // Node is a node of the cluster, with its addresses.
 type Node struct {

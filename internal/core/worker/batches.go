@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -69,7 +69,7 @@ func (cs *calls) startBatch(now wire.Instant, q *batchQueue) {
 	own := &call{req: Request{Txn: &kv.TxnRequest{}}}
 	b := &batch{queue: q, began: now}
 	// Releases without tenants can't decide in the system shard, so members must share another.
-	anyShards := cs.replicas.entryKinds() >= replica.EntryKindTenants
+	anyShards := cs.replicas.support.Has(feature.SystemPrimary)
 	hasPrimary := func(c *call) bool {
 		return anyShards || len(b.members) == 0 ||
 			slices.Contains(cs.shardsOf(c), cs.shardsOf(b.members[0])[0])

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -86,7 +87,7 @@ func (t *txnCoordinator) plan() *txn.Try {
 		return txn.NewClear(id, req, shards, here)
 	}
 	try := txn.New(id, req, shards, here)
-	if req.DeletesRange() && t.calls.replicas.entryKinds() >= replica.EntryKindClear {
+	if req.DeletesRange() && t.calls.replicas.support.Has(feature.LargeDeletes) {
 		try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
 	}
 	return try
@@ -199,7 +200,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.floor())
 	}
 	if all && err == nil {
-		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.entryKinds())
+		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.support)
 	}
 	var inactive *mvcc.InactiveLease
 	switch {

@@ -74,9 +74,9 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 	cs.finish(c, Reply{Map: &m})
 }
 
-// isAsProposed reports whether m is the proposed map, but for the kinds, which the leader sets.
+// isAsProposed reports whether m is the proposed map, but for the level, which the leader sets.
 func isAsProposed(m *placement.Map, data []byte) bool {
 	proposed, err := placement.DecodeMap(data)
-	proposed.System.Kinds = m.System.Kinds
+	proposed.System.Level = m.System.Level
 	return err == nil && bytes.Equal(proposed.Encode(), m.Encode())
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/pace"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -36,12 +38,9 @@ type Replicas struct {
 	moves   moves
 
 	incarnations map[kv.NodeID]kv.Incarnation
-	// kinds has the highest kind of log entry that each node has reported it can apply.
-	kinds map[kv.NodeID]wire.EntryKind
-	// founders are the members of the cluster as long as the map lists none.
-	founders []kv.NodeID
-	// foundingKinds is the highest kind of their first release, 0 if unknown.
-	foundingKinds wire.EntryKind
+	// support follows from levels and the map.
+	levels  placement.Levels
+	support feature.Support
 
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
@@ -60,8 +59,8 @@ func (rs *Replicas) add(r *replica.Replica) {
 	for node, inc := range rs.incarnations {
 		r.Members().SetPeer(node, inc)
 	}
-	rs.tellKinds(r, rs.entryKinds())
-	r.ClusterMap().SetKinds(rs.kinds)
+	r.SetSupport(rs.support)
+	r.ClusterMap().SetLevels(&rs.levels)
 	rs.place(r)
 	rs.moves.add(r)
 	rs.ticked = append(rs.ticked, r)
@@ -179,9 +178,8 @@ func (rs *Replicas) receiveAnswer(ask *replica.Ask, resp *wire.Response) {
 	}
 }
 
-// SetPeer sets the incarnation of another node, and the highest kind of log entry that
-// it can apply.
-func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.EntryKind) {
+// SetPeer sets the incarnation of another node, and its feature level.
+func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, level wire.Level) {
 	if old, ok := rs.incarnations[node]; !ok || old != inc {
 		rs.incarnations[node] = inc
 		rs.tellAll(func(r *replica.Replica) {
@@ -189,9 +187,9 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.Entry
 			r.Idling().Reconsider()
 		})
 	}
-	if old, ok := rs.kinds[node]; !ok || old != kinds {
-		rs.kinds[node] = kinds
-		rs.kindsChanged()
+	if old, ok := rs.levels.Told[node]; !ok || old != level {
+		rs.levels.Told[node] = level
+		rs.levelsChanged()
 	}
 }
 
@@ -199,11 +197,8 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.Entry
 func (rs *Replicas) mapChanged() {
 	rs.copies = rs.rpc.Map().Copies()
 	rs.limitRecent()
-	all := rs.entryKinds()
-	rs.tellAll(func(r *replica.Replica) {
-		rs.tellKinds(r, all)
-		rs.place(r)
-	})
+	rs.levelsChanged()
+	rs.tellAll(rs.place)
 }
 
 // place gives a replica its shard's place in the map.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -29,12 +30,12 @@ const (
 	answerMargin = 250 * time.Millisecond
 )
 
-// mayBatch reports whether all nodes can apply batches. A cluster that an earlier release
-// has founded may also go back to the first release, until its map changes.
+// mayBatch reports whether all nodes can apply batches. A cluster that 0.1.0 has founded may
+// also go back to that release, until its map changes.
 func (cs *calls) mayBatch() bool {
 	m, rs := cs.shards(), cs.replicas
-	return (m.Version() > 1 || rs.foundingKinds >= replica.EntryKindBatch) &&
-		m.Oracle() == kv.SystemShard && rs.entryKinds() >= replica.EntryKindBatch
+	return (m.Version() > 1 || feature.Batches.In(rs.levels.Founding)) &&
+		m.Oracle() == kv.SystemShard && rs.support.Has(feature.Batches)
 }
 
 // start runs a transaction, for the first time or again: here, at the sequencer, or in a batch.
@@ -70,7 +71,7 @@ func (t *txnCoordinator) sequencerAnswered(now wire.Instant, resp *wire.Response
 		t.calls.finish(t.call, Reply{Txn: resp.Txn, Err: resp.Err()})
 		return
 	}
-	t.call.sequenced = true // an earlier release has no sequencer, so this worker is its own
+	t.call.sequenced = true // 0.1.0 has no sequencer, so this worker is its own
 	t.tryAgain(now)
 }
 

@@ -5,7 +5,9 @@ import (
 	"log/slog"
 
 	"github.com/miruvor/miruvor/internal/core/control"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -91,10 +93,14 @@ func (w *Worker) connect(now wire.Instant) {
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions,
 			effects: &w.effects.Effects, out: &w.out,
 		},
-		incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
+		incarnations: map[kv.NodeID]kv.Incarnation{},
+		levels: placement.Levels{
+			Self: w.cfg.Node, Told: map[kv.NodeID]wire.Level{w.cfg.Node: feature.Current},
+		},
 		copies: w.cfg.Map.Copies(), cache: mvcc.NewCachePool(w.cfg.Bounds.Cache),
 	}
 	w.replicas.idle.connect()
+	w.replicas.levelsChanged()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
 	w.snapshots = Snapshots{
 		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects.Effects,

@@ -9,9 +9,9 @@ import (
 	"math/rand/v2"
 
 	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -190,6 +190,6 @@ func (r *restorer) identity() member.Identity {
 	return member.Identity{
 		Format: member.Format, Cluster: r.result.Cluster, Node: r.to.Node, Name: r.to.Dir.Desc.Name,
 		Incarnation: kv.Incarnation(rand.Uint64() | 1),
-		Kinds:       replica.EntryKindMax, FoundsAlone: r.from.Alone,
+		Level:       feature.Current, FoundsAlone: r.from.Alone,
 	}
 }

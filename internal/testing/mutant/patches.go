@@ -425,12 +425,12 @@ var lastRead = map[*reads]kv.Revision{}
 	},
 	{
 		"internal/core/replica/txn_queue.go",
-		`	if q.entryKinds >= EntryKindClear {
+		`	if q.support.Has(feature.LargeDeletes) {
 `,
 		`	if mutant.Is(mutant.CompareOvertaken) {
 		view.Assigned = view.Current
 	}
-	if q.entryKinds >= EntryKindClear {
+	if q.support.Has(feature.LargeDeletes) {
 `,
 	},
 	{

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -92,7 +93,7 @@ func TestBatchSharesOneDecision(t *testing.T) {
 func TestNoBatchBesideEarlierRelease(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
 		h := st.sequencer()
-		h.Worker().Replicas().SetPeer(1, 0, replica.EntryKindBatch-2)
+		h.Worker().Replicas().SetPeer(1, 0, feature.Merges.Level())
 		if tries := h.triesOf(10); tries < 10 {
 			st.Failf("only %d tries were committed", tries)
 		}

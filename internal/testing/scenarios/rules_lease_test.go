@@ -9,9 +9,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -442,7 +442,7 @@ func TestFirstFutureIsKeptFromOldVersions(t *testing.T) {
 		l := st.leader(kv.SystemShard)
 		st.grant(7, 60)
 		l.write(attaches(7, "a"))
-		l.Worker().Replicas().SetPeer(st.others(l)[0].ID, 0, replica.EntryKindMap)
+		l.Worker().Replicas().SetPeer(st.others(l)[0].ID, 0, feature.MapChanges.Level())
 		st.grant(8, 60)
 		l.write(attaches(8, "b"))
 		logged := map[kv.LeaseID]kv.ShardID{}

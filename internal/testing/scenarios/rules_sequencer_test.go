@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -140,7 +141,7 @@ func TestBatchLeavesOutHugeRead(t *testing.T) {
 func TestBatchWithoutSequencer(t *testing.T) {
 	prove(t, fourShards, func(st *cluster) {
 		h := st.coordinator()
-		h.Worker().Replicas().SetPeer(1, 0, replica.EntryKindBatch)
+		h.Worker().Replicas().SetPeer(1, 0, feature.Level020)
 		st.Drop = func(l *sim.Message) bool {
 			if isSequence(l) {
 				l.Request.Sequence = nil // as it decodes the request

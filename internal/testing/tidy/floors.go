@@ -31,6 +31,7 @@ var floors = map[string]int{
 	"internal/storage/engine":    1,  // storage seam; pebble, memory
 	"internal/core/keyspace":     1,  // every byte in the engine
 	"internal/core/rangestat":    1,  // how many keys a range has
+	"internal/core/feature":      1,  // what a cluster of several releases may use
 	"internal/core/readplan":     1,  // which replica serves a read
 	"internal/core/stopwatch":    1,  // the stages of a request
 	"internal/meter":             2,  // who asks for what, and how long it takes

@@ -1,12 +1,27 @@
 package node
 
 import (
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
+
+// Support returns which features the cluster may use. It sends no message, but visits all shards
+// of the map: on the path of every request, ask the worker instead.
+func (n *Node) Support() feature.Support {
+	state := n.membership.state()
+	levels := placement.Levels{
+		Self: n.self.ID, Told: map[kv.NodeID]wire.Level{n.self.ID: feature.Current},
+		Founders: n.cfg.Cluster.layout().Nodes, Founding: state.identity.FoundingLevel(),
+	}
+	for id, peer := range state.peers {
+		levels.Told[id] = peer.Level
+	}
+	return levels.Support(n.shards.Map())
+}
 
 // peerFormats are the data formats that the node tells its peers.
 var peerFormats = wire.Formats{Min: member.Format, Max: datadir.FormatTenants}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -38,47 +39,47 @@ func TestMembersWithoutCopiesAreCounted(t *testing.T) {
 	s.worker.Replicas().SetPeer(2, 0, 0) // as the first release greets
 	expect(change, "once all nodes")
 	expect(record, "once all nodes")
-	if got := s.worker.Replicas().entryKinds(); got != replica.EntryKindMax {
-		t.Errorf("the shards of keys may only write kinds up to %d", got)
+	if got := s.worker.Replicas().support[feature.Replicas]; got != feature.Current {
+		t.Errorf("the shards of keys have only level %d", got)
 	}
 
-	s.worker.Replicas().SetPeer(2, 0, replica.EntryKindMap)
+	s.worker.Replicas().SetPeer(2, 0, feature.MapChanges.Level())
 	expect(change, "map 2")
 	split, err := m.PlanSplit([]byte("m"))
 	s.must(err)
 	change = Request{Map: &wire.MapRequest{Next: split.Encode()}}
 	expect(change, "shards can be split once")
-	s.worker.Replicas().SetPeer(2, 0, replica.EntryKindMax)
+	s.worker.Replicas().SetPeer(2, 0, feature.Current)
 	expect(change, "map 3")
 }
 
 // What a node reports overrides what the map has recorded, and the next map has it. The
 // record does not rise while a member has told nothing.
-func TestToldKindsGoBeforeRecordedOnes(t *testing.T) {
+func TestToldLevelsGoBeforeRecordedOnes(t *testing.T) {
 	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 1})
 	defer s.close()
 	s.network = func(*replica.Send) {}
 	s.wait(time.Second)
 	rs := s.worker.Replicas()
-	for _, kinds := range []wire.EntryKind{
-		replica.EntryKindMax, replica.EntryKindMap, replica.EntryKindMax,
+	for _, level := range []wire.Level{
+		feature.Current, feature.MapChanges.Level(), feature.Current,
 	} {
-		rs.SetPeer(2, 0, kinds)
+		rs.SetPeer(2, 0, level)
 		next := *rs.rpc.Map()
 		next.Nodes = []placement.Node{{ID: 1}, {ID: 2}, {ID: 3}} // the last one never starts
 		next.System.Epoch++
-		before := next.System.Kinds
+		before := next.System.Level
 		s.submit(Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 		s.wait(time.Second)
-		want := min(kinds, cmp.Or(before, kinds))
-		if m := rs.rpc.Map(); m.Version() != next.Version() || m.System.Kinds != want {
-			t.Fatalf("after %d was told: %+v, want kinds up to %d", kinds, m.System, want)
+		want := min(level, cmp.Or(before, level))
+		if m := rs.rpc.Map(); m.Version() != next.Version() || m.System.Level != want {
+			t.Fatalf("after %d was told: %+v, want level %d", level, m.System, want)
 		}
 	}
 }
 
 // A leader of an earlier version answers a proposal with its own map.
-func TestOnlyKindsMayDifferFromProposal(t *testing.T) {
+func TestOnlyLevelMayDifferFromProposal(t *testing.T) {
 	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
 	if err != nil {
 		t.Fatal(err)
@@ -88,9 +89,9 @@ func TestOnlyKindsMayDifferFromProposal(t *testing.T) {
 		t.Fatal(err)
 	}
 	proposal := next.Proposal()
-	next.System.Kinds = replica.EntryKindMax
+	next.System.Level = feature.Current
 	if !isAsProposed(&next, proposal) {
-		t.Error("the map with the leader's kinds counts as another one")
+		t.Error("the map with the leader's level counts as another one")
 	}
 	if isAsProposed(&m, proposal) {
 		t.Error("the old map counts as the proposed one")
@@ -99,16 +100,16 @@ func TestOnlyKindsMayDifferFromProposal(t *testing.T) {
 
 // A replacement starts its worker before a peer tells it the founding release. From then on the
 // first change does not wait for a founder that is lost, unless that release is the first one.
-func TestFoundingKindsArriveAfterTheStart(t *testing.T) {
-	for kinds, want := range map[wire.EntryKind]string{
-		0: "once all nodes", replica.EntryKindMax: "map 2",
+func TestFoundingLevelArrivesAfterTheStart(t *testing.T) {
+	for level, want := range map[wire.Level]string{
+		0: "once all nodes", feature.Current: "map 2",
 	} {
 		s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2, 3}, Shards: 1, Replicas: 1})
 		s.network = func(*replica.Send) {}
 		s.wait(time.Second)
-		id := member.Identity{Role: wire.RoleReplacement, FoundersKinds: kinds}
+		id := member.Identity{Role: wire.RoleReplacement, FoundersLevel: level}
 		s.worker.Replicas().SetMember(id, map[kv.NodeID]member.Peer{
-			2: {Kinds: replica.EntryKindMax},
+			2: {Level: feature.Current},
 		})
 		m, err := s.layout.Build()
 		s.must(err)
@@ -116,7 +117,7 @@ func TestFoundingKindsArriveAfterTheStart(t *testing.T) {
 		m.System.Epoch++
 		s.submit(Request{Map: &wire.MapRequest{Next: m.Encode()}})
 		if got := strings.Join(s.events, "\n"); !strings.Contains(got, want) {
-			t.Errorf("founded with kinds up to %d: got %q, want %q", kinds, got, want)
+			t.Errorf("founded with level %d: got %q, want %q", level, got, want)
 		}
 		s.close()
 	}

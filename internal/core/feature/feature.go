@@ -1,0 +1,82 @@
+package feature
+
+import (
+	"cmp"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Feature is a row of the table.
+type Feature uint8
+
+// String returns the feature's name in the manual.
+func (f Feature) String() string { return table[f].name }
+
+// Level returns the lowest level that has the feature.
+func (f Feature) Level() wire.Level { return table[f].level }
+
+// In reports whether a node of a level has the feature.
+func (f Feature) In(level wire.Level) bool { return level >= f.Level() }
+
+// Release returns the first release that has the feature, such as "0.3.0".
+func (f Feature) Release() string {
+	i := 0
+	for !f.In(releases[i].level) {
+		i++
+	}
+	return releases[i].name
+}
+
+// Missing returns the kv.ErrInvalid for a node whose request or answer shows that it lacks the
+// feature.
+func (f Feature) Missing() error {
+	return kv.Invalid("a node has an earlier version of Miruvor than %s, without %v; finish the "+
+		"upgrade", f.Release(), f)
+}
+
+// Scope says which nodes must have a feature before it is used. Each includes those before it.
+type Scope uint8
+
+const (
+	// Replicas are the nodes that have a replica of any shard. It is for what only replicas read.
+	Replicas Scope = iota
+	// Running adds the members that have told their level, and all founders until the map first
+	// changes. So a spare member that never starts holds nothing back.
+	Running
+	// Members are all members, also those that are down. It is for what any node could damage.
+	Members
+
+	scopes
+)
+
+// Support has the lowest level in each scope of a cluster. The zero value has no feature.
+type Support [scopes]wire.Level
+
+// All returns the support of a cluster whose nodes have the same level.
+func All(level wire.Level) (s Support) {
+	for scope := range s {
+		s[scope] = level
+	}
+	return s
+}
+
+// Add counts a node of a level in a scope, and in those that include it.
+func (s *Support) Add(scope Scope, level wire.Level) {
+	for ; scope < scopes; scope++ {
+		s[scope] = min(s[scope], level)
+	}
+}
+
+// Has reports whether the cluster may use a feature.
+func (s Support) Has(f Feature) bool { return f.In(s[table[f].needs]) }
+
+// Check returns kv.ErrNotReady, with the feature's refusal, unless the cluster may use it.
+func (s Support) Check(f Feature) error {
+	if s.Has(f) {
+		return nil
+	}
+	return kv.Because(kv.ErrNotReady,
+		"%s once all nodes of the cluster are connected, and run Miruvor %s or later",
+		cmp.Or(table[f].refusal, f.String()+" can be used"), f.Release())
+}

@@ -1,0 +1,105 @@
+package feature
+
+import "github.com/miruvor/miruvor/internal/core/wire"
+
+// The levels of the releases. 0.1.0 tells none, so it looks like a node whose level is unknown.
+const (
+	Level020 wire.Level = 19
+	Level030 wire.Level = 21
+	Level040 wire.Level = 22
+
+	// Current is the level of this source.
+	Current = Level040
+)
+
+// releases is sorted by level.
+var releases = []struct {
+	level wire.Level
+	name  string
+}{{Level020, "0.2.0"}, {Level030, "0.3.0"}, {Level040, "0.4.0"}}
+
+// The features. Their values are neither stored nor sent.
+const (
+	LargeDeletes Feature = iota
+	Records
+	MapChanges
+	Splits
+	PutsDuringDeletes
+	Merges
+	InheritedLeases
+	CrowdedIdling
+	Batches
+
+	Following
+	LongValues
+	Tenants
+	SystemPrimary
+	Shares
+
+	count
+)
+
+// row describes a feature.
+type row struct {
+	// name is a noun for messages and the manual.
+	name string
+	// level is the lowest that has the feature. It gives the first release.
+	level wire.Level
+	needs Scope
+	// refusal says what a caller has to wait for. It is empty if the cluster does without the
+	// feature, and refuses nothing.
+	refusal string
+	// barsDowngrade is true if earlier releases can't run the cluster after the first use.
+	barsDowngrade bool
+}
+
+var table = [count]row{
+	LargeDeletes: {
+		name: "deletes of over 2,000 keys in parts", level: 11, needs: Replicas,
+		barsDowngrade: true,
+	},
+	Records: {
+		name: "users and the times of revisions", level: 12, needs: Running,
+		refusal: "the first user can be added", barsDowngrade: true,
+	},
+	MapChanges: {
+		name: "changes of nodes and shards", level: 13, needs: Running,
+		refusal: "nodes can join and leave", barsDowngrade: true,
+	},
+	Splits: {
+		name: "splits", level: 15, needs: Running,
+		refusal: "shards can be split", barsDowngrade: true,
+	},
+	PutsDuringDeletes: {
+		name: "puts into a range that is being deleted", level: 16, needs: Replicas,
+		barsDowngrade: true,
+	},
+	Merges: {
+		name: "merges", level: 17, needs: Members,
+		refusal: "shards can be merged", barsDowngrade: true,
+	},
+	InheritedLeases: {name: "leases that list future shards", level: 17, needs: Running},
+	CrowdedIdling:   {name: "idle shards with a silent follower", level: 17, needs: Replicas},
+	Batches: {
+		name: "batches of transactions over several shards", level: Level020, needs: Replicas,
+		barsDowngrade: true,
+	},
+
+	Following: {
+		name: "following and fencing", level: 20, needs: Running,
+		refusal: "a cluster can follow or be fenced", barsDowngrade: true,
+	},
+	LongValues: {
+		name: "writes of over 8 MiB", level: 20, needs: Replicas,
+		refusal: "more can be written", barsDowngrade: true,
+	},
+	Tenants: {
+		name: "tenants", level: Level030, needs: Members,
+		refusal: "the first tenant can be added", barsDowngrade: true,
+	},
+	SystemPrimary: {name: "batches without a common shard", level: Level030, needs: Replicas},
+	Shares: {
+		name: "shares", level: Level030, needs: Members,
+		refusal: "shares can be set",
+	},
+}

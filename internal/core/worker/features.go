@@ -1,0 +1,45 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// SetFounders sets the nodes with which the cluster began, and their feature level then, 0 if that
+// is unknown. Call it before the first pass.
+func (rs *Replicas) SetFounders(nodes []kv.NodeID, level wire.Level) {
+	rs.levels.Founders, rs.levels.Founding = nodes, level
+	rs.levelsChanged()
+}
+
+// SetMember passes on all that greetings have told the node. Call it after each greeting: a node
+// that joins starts its workers first, and only then learns with which release the cluster began.
+func (rs *Replicas) SetMember(id member.Identity, peers map[kv.NodeID]member.Peer) {
+	for _, node := range slices.Sorted(maps.Keys(peers)) {
+		rs.SetPeer(node, peers[node].ReplicaIncarnation(), peers[node].Level)
+	}
+	if level := id.FoundingLevel(); id.Role == wire.RoleReplacement && level != rs.levels.Founding {
+		rs.levels.Founding = level
+		rs.levelsChanged()
+	}
+}
+
+// Support returns which features the cluster may use.
+func (rs *Replicas) Support() feature.Support { return rs.support }
+
+// levelsChanged passes on what the cluster may use, after a change of the levels or of the map.
+func (rs *Replicas) levelsChanged() {
+	if s := rs.levels.Support(rs.rpc.Map()); s != rs.support {
+		rs.support = s
+		rs.tellAll(func(r *replica.Replica) { r.SetSupport(s) })
+	}
+}
+
+// members returns the nodes of the cluster.
+func (rs *Replicas) members() []kv.NodeID { return rs.levels.Members(rs.rpc.Map()) }
