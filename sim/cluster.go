@@ -113,6 +113,10 @@ func Run(cfg Config) *Report {
 	if cfg.Recover {
 		run = (&recoveryRun{cluster: c, report: r}).run
 	}
+	// Nothing can interrupt an event, so the process ends.
+	defer c.watchdog.start(eventTimeMax, func(err error) {
+		panic(fmt.Sprintf("seed %d: %v", cfg.Seed, err))
+	})()
 	r.Err = c.guard(run)
 	c.probe.lookBack()
 	r.Ended, r.Statuses = c.now, c.root.saved.statuses

@@ -14,12 +14,13 @@ type Time int64
 // happens as an event in its queue; events of one moment run in the order in which they
 // were scheduled.
 type scheduler struct {
-	now   Time
-	rng   *rand.Rand
-	trace *Trace
-	seq   uint64
-	queue []event
-	steps int
+	now      Time
+	rng      *rand.Rand
+	trace    *Trace
+	seq      uint64
+	queue    []event
+	steps    int
+	watchdog watchdog
 	// exact turns randomness off: each duration is its minimum, and events of chance do
 	// not happen.
 	exact bool
@@ -80,7 +81,9 @@ func (w *scheduler) step() bool {
 	w.queue = w.queue[:last]
 	w.sink()
 	w.now = next.at
+	w.watchdog.event.Store(int64(w.steps))
 	next.do()
+	w.watchdog.event.Store(0)
 	return true
 }
 

@@ -27,6 +27,7 @@ type thread struct {
 	// mapVersion is the version of the last shard map that the worker has learned.
 	mapVersion uint64
 	timer      wakeTimer
+	passes     passCounter
 }
 
 // input is an input of a worker; exactly one of call, saved, lost, unreachable and
@@ -129,6 +130,10 @@ func (t *wakeTimer) set(n *node, now, at wire.Instant, wake func(time.Duration))
 func (t *thread) pass(now wire.Instant) {
 	t.node.c.observer.saveBeforeGC(t)
 	eff, more := t.worker.Process(now)
+	if t.passes.spins(t.node.c.now, more) {
+		t.node.c.failf("a worker of %v spins: %d passes at one instant\n%s", t.node.id, passesMax,
+			sampleStack(func() { t.worker.Process(now) }))
+	}
 	t.node.c.observer.observe(t)
 	for _, tenant := range t.node.c.tenants {
 		tenant.regard(t)
