@@ -139,6 +139,17 @@ func (cs *calls) awaitSilent(now wire.Instant, c *call) bool {
 	return false
 }
 
+// silentAnswered takes the answer for which awaitSilent has asked. A refusal may come within the
+// same pass, so a pause follows it.
+func (cs *calls) silentAnswered(now wire.Instant, sc *shardCall, code wire.Code) {
+	if code != wire.CodeOK && cs.rpc.Shard(sc.Shard) != nil {
+		cs.restart(sc.call, now+retryMin)
+		return
+	}
+	delete(cs.sequencer.silent, sc.Shard)
+	sc.call.coordinator.tryAgain(now)
+}
+
 // finish answers the members of a batch. Those that have not run keep their place in the queue.
 func (b *batch) finish(now wire.Instant, r Reply) {
 	var again []*call

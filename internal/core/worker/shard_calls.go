@@ -78,11 +78,8 @@ func (cs *calls) shardAnswered(now wire.Instant, sc *shardCall, resp *wire.Respo
 	switch code := resp.Code; {
 	case sc.Request.Sequence != nil:
 		sc.call.coordinator.sequencerAnswered(now, resp)
-	case sc.Request.Resolve != nil: // see awaitSilent
-		if code == wire.CodeOK || cs.rpc.Shard(sc.Shard) == nil {
-			delete(cs.sequencer.silent, sc.Shard)
-		}
-		sc.call.coordinator.tryAgain(now)
+	case sc.Request.Resolve != nil:
+		cs.silentAnswered(now, sc, code)
 	case code == wire.CodeOK:
 		sc.done = true
 		cs.shardSucceeded(now, sc, resp)
