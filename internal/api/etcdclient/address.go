@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -55,12 +56,19 @@ func OptionsOf(a follow.Address) (o Options, err error) {
 		return o, kv.Invalid("follow: a certificate and its key go together")
 	}
 	if a.Authority != "" {
+		found, err := certs.Parse([]byte(a.Authority))
+		if err != nil {
+			return o, kv.Invalid("follow: cacert: %v", err)
+		}
 		o.TLS.RootCAs = x509.NewCertPool()
-		if !o.TLS.RootCAs.AppendCertsFromPEM([]byte(a.Authority)) {
-			return o, kv.Invalid("follow: cacert has no certificate in PEM")
+		for _, cert := range found {
+			o.TLS.RootCAs.AddCert(cert)
 		}
 	}
 	if a.Cert != "" {
+		if _, err := certs.Parse([]byte(a.Cert)); err != nil {
+			return o, kv.Invalid("follow: cert and key: %v", err)
+		}
 		pair, err := tls.X509KeyPair([]byte(a.Cert), []byte(a.Key))
 		if err != nil {
 			return o, kv.Invalid("follow: cert and key: %v", err)

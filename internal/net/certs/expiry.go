@@ -38,7 +38,7 @@ func (e Expiry) IsDue(now time.Time) bool {
 
 // noteChain notes the expiries in a valid certificate file. kind is that of its first certificate.
 func (s *Set) noteChain(kind, file string, text []byte) {
-	chain, _ := certificates(text)
+	chain, _ := Parse(text)
 	for _, cert := range chain {
 		s.noteExpiry(kind, file, cert)
 		kind = kindIntermediate

@@ -94,7 +94,7 @@ func cause(err error) error {
 
 // pair parses a certificate and its key.
 func pair(files Files, cert, key []byte) (*tls.Certificate, error) {
-	certs, err := certificates(cert)
+	certs, err := Parse(cert)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("certificate %s: %w", files.Cert, err)
@@ -128,25 +128,22 @@ func hasKey(text []byte) bool {
 }
 
 func authority(path string, text []byte) ([]*x509.Certificate, error) {
-	found, err := certificates(text)
+	found, err := Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("authority %s: %w", path, err)
 	}
 	return found, nil
 }
 
-// certificates parses the certificates of a PEM file; there is at least one.
-func certificates(text []byte) ([]*x509.Certificate, error) {
+// Parse returns the certificates of a PEM file. It is an error if there is none, or any damage.
+func Parse(text []byte) ([]*x509.Certificate, error) {
+	blocks, err := decodePEM(text, "CERTIFICATE")
+	if err != nil {
+		return nil, err
+	}
 	var found []*x509.Certificate
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			break
-		}
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
+	for _, der := range blocks {
+		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, fmt.Errorf("it can't be parsed: %w", err)
 		}

@@ -2,8 +2,8 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"os"
 	"sync/atomic"
@@ -57,12 +57,12 @@ func (l *RevocationList) read() (*revocations, error) {
 	if last := l.last.Load(); last != nil && bytes.Equal(last.content, content) {
 		return last, nil
 	}
+	lists, err := parseLists(content)
+	if err != nil {
+		return nil, err
+	}
 	r := &revocations{content: content, serials: map[string]bool{}}
-	for _, der := range splitLists(content) {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, err
-		}
+	for _, list := range lists {
 		for i := range list.RevokedCertificateEntries {
 			r.serials[list.RevokedCertificateEntries[i].SerialNumber.String()] = true
 		}
@@ -71,15 +71,21 @@ func (l *RevocationList) read() (*revocations, error) {
 	return r, nil
 }
 
-// splitLists returns the lists of a file in DER form. A PEM file may have several.
-func splitLists(content []byte) (lists [][]byte) {
-	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "X509 CRL" {
-			lists = append(lists, block.Bytes)
+// parseLists returns the lists of a file. It is an error if there is none, or any damage.
+func parseLists(content []byte) (lists []*x509.RevocationList, err error) {
+	if _, err := x509.ParseRevocationList(content); err != nil { // it is not in DER form
+		blocks, pemErr := decodePEM(content, "X509 CRL")
+		if len(blocks) == 0 {
+			return nil, cmp.Or(pemErr, err)
 		}
+		content = bytes.Join(blocks, nil)
 	}
-	if lists == nil {
-		return [][]byte{content}
+	for lists == nil || len(bytes.TrimSpace(content)) > 0 {
+		list, err := x509.ParseRevocationList(content)
+		if err != nil {
+			return nil, err
+		}
+		lists, content = append(lists, list), content[len(list.Raw):]
 	}
-	return lists
+	return lists, nil
 }
