@@ -86,6 +86,8 @@ type bucketAddress struct {
 	pathStyle *bool
 	// credentials is one of sources.
 	credentials string
+	// caBundle is a file of CAs for the store and the source of credentials, or "".
+	caBundle string
 }
 
 // String returns the whole address, so that it means the same elsewhere. It leaves out the source
@@ -137,6 +139,7 @@ func parseBucket(address string, getenv func(string) string) (bucketAddress, err
 		profile["endpoint_url"])
 	b.region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile["region"])
 	b.credentials = cmp.Or(getenv(CredentialsEnv), sourceKeys)
+	b.caBundle = cmp.Or(getenv("AWS_CA_BUNDLE"), profile["ca_bundle"])
 	for name, values := range u.Query() {
 		switch value := values[0]; name {
 		case "endpoint":

@@ -3,16 +3,19 @@ package archive
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // bucket is an archive in a bucket of an S3 store, below a prefix.
@@ -43,9 +46,16 @@ func newBucket(address string, getenv func(string) string) (Archive, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // each request has a watchdog
+	roots, err := rootsWith(at.caBundle)
+	if err != nil {
+		return nil, kv.Invalid("AWS_CA_BUNDLE or ca_bundle is %s: %v", at.caBundle, err)
+	}
+	if isTLS && roots != nil {
+		transport.TLSClientConfig.RootCAs = roots
+	}
 	var provider credentials.Provider = &keys{getenv: getenv}
 	if at.credentials != sourceKeys {
-		provider = newRole(at)
+		provider = newRole(at, roots)
 	}
 	cached := credentials.New(provider)
 	client, err := minio.New(at.endpoint.Host, &minio.Options{
@@ -56,6 +66,25 @@ func newBucket(address string, getenv func(string) string) (Archive, error) {
 		return nil, kv.Invalid("%v", err)
 	}
 	return &bucket{at, minio.Core{Client: client}, cached, provider, transport}, nil
+}
+
+// rootsWith returns the system's CAs and those in a file, or nil for "".
+func rootsWith(bundle string) (roots *x509.CertPool, err error) {
+	if bundle == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(bundle)
+	if err != nil {
+		return nil, err
+	}
+	if roots, err = x509.SystemCertPool(); err != nil {
+		roots = x509.NewCertPool()
+	}
+	found, err := certs.Parse(text)
+	for _, cert := range found {
+		roots.AddCert(cert)
+	}
+	return roots, err
 }
 
 // retriesMax is how often a request is tried, over some seconds.

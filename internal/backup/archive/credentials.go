@@ -52,7 +52,7 @@ func (k *keys) variable(name string) string {
 	if text, err := os.ReadFile(k.getenv(name + "_FILE")); err == nil {
 		return strings.TrimSpace(string(text))
 	}
-	return k.getenv(name)
+	return strings.TrimSpace(k.getenv(name)) // it may come from a file too
 }
 
 // IsExpired implements credentials.Provider.

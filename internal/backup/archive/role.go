@@ -2,8 +2,11 @@ package archive
 
 import (
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -45,18 +48,41 @@ const (
 	roleRetryPause = 30 * time.Second
 )
 
-func newRole(at bucketAddress) *role {
-	transport := &http.Transport{DisableKeepAlives: true}
+func newRole(at bucketAddress, roots *x509.CertPool) *role {
+	transport := &http.Transport{
+		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots},
+	}
 	if at.credentials == sourceWebIdentity { // the other sources are local to the machine
 		transport.Proxy = http.ProxyFromEnvironment
 	}
 	client := &http.Client{
-		Transport: transport, Timeout: roleTimeout,
+		Transport: tokenTrimmer{transport}, Timeout: roleTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error {
 			return http.ErrUseLastResponse // tokens go to no other server
 		},
 	}
 	return &role{at: at, iam: credentials.IAM{Client: client, Region: at.region}}
+}
+
+// tokenTrimmer removes white space around the token of a request. The library reads token files
+// itself, and would send their last newline.
+type tokenTrimmer struct{ *http.Transport }
+
+// RoundTrip implements http.RoundTripper.
+func (t tokenTrimmer) RoundTrip(r *http.Request) (*http.Response, error) {
+	const header, field = "Authorization", "WebIdentityToken"
+	r = r.Clone(r.Context())
+	if token := r.Header.Get(header); token != "" {
+		r.Header.Set(header, strings.TrimSpace(token))
+	}
+	if r.Method == http.MethodPost { // only the token service gets one
+		token := strings.TrimSpace(r.PostFormValue(field))
+		r.PostForm.Set(field, token)
+		form := r.PostForm.Encode()
+		r.Body, r.GetBody = io.NopCloser(strings.NewReader(form)), nil
+		r.ContentLength = int64(len(form))
+	}
+	return t.Transport.RoundTrip(r)
 }
 
 // Retrieve implements credentials.Provider.

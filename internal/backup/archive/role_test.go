@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -68,11 +69,12 @@ func newFakeCloud(t *testing.T, source string) (_ *fakeCloud, address string) {
 		}
 	}
 	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte("proof"), 0o600); err != nil {
+	if err := os.WriteFile(token, []byte("proof\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("AWS_ENDPOINT_URL_STS", server.URL+"/sts")
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", server.URL+"/")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", fmt.Sprint(source != sourceInstance))
 	switch source {
 	case sourceWebIdentity:
 		t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", token)
@@ -84,15 +86,15 @@ func newFakeCloud(t *testing.T, source string) (_ *fakeCloud, address string) {
 }
 
 // confinedRole returns a bucket, and its role, which can connect only to the bucket's server.
-func confinedRole(t *testing.T, address string) (*bucket, *role) {
+func confinedRole(t *testing.T, address string, variables ...string) (*bucket, *role) {
 	t.Helper()
-	a, err := newBucket(address, environment(t))
+	a, err := newBucket(address, environment(t, variables...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := a.(*bucket)
 	r := b.provider.(*role)
-	r.iam.Client.Transport.(*http.Transport).DialContext = func(
+	r.iam.Client.Transport.(tokenTrimmer).DialContext = func(
 		_ context.Context, network, to string,
 	) (net.Conn, error) {
 		if to != b.at.endpoint.Host {
@@ -136,6 +138,28 @@ func TestRoles(t *testing.T) {
 			cloud.isDown.Store(false)
 			list("when the source is back", 3)
 		})
+	}
+}
+
+func TestCABundle(t *testing.T) {
+	cloud, _ := newFakeCloud(t, sourceWebIdentity)
+	server := httptest.NewTLSServer(cloud)
+	defer server.Close()
+	t.Setenv("AWS_ENDPOINT_URL_STS", server.URL+"/sts")
+	address := "s3://bucket?credentials=web-identity&endpoint=" + server.URL
+	bundle := filepath.Join(t.TempDir(), "ca.pem")
+	if _, err := newBucket(address, environment(t, "AWS_CA_BUNDLE", bundle)); err == nil {
+		t.Error("a missing bundle is ignored")
+	}
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	if err := os.WriteFile(bundle, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"", bundle} {
+		b, _ := confinedRole(t, address, "AWS_CA_BUNDLE", path)
+		if _, err := b.List(t.Context()); (err == nil) != (path == bundle) {
+			t.Errorf("with the bundle %q: %v", path, err)
+		}
 	}
 }
 
