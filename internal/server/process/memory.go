@@ -90,8 +90,10 @@ func memoryMax(root fs.FS) int64 {
 		}
 	}
 	consider(machineMemory(root))
+	// A container does not see the groups above its own. Version 1 tells it their lowest limit.
+	v1 := []string{"memory.limit_in_bytes", "memory.stat hierarchical_memory_limit"}
 	v2 := []string{"memory.max", "memory.high"}
-	for _, bytes := range groupLimits(root, "memory", "memory.limit_in_bytes", v2...) {
+	for _, bytes := range groupLimits(root, "memory", v1, v2) {
 		consider(bytes)
 	}
 	if least == math.MaxInt64 {

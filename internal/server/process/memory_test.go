@@ -88,6 +88,17 @@ func TestMemoryMax(t *testing.T) {
 			"proc/self/cgroup": "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n0::/\n",
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": "1073741824\n",
 		}, 1 << 30},
+		"version 1, a parent": {map[string]string{
+			"proc/self/cgroup": "4:memory:/pods/a\n",
+			"sys/fs/cgroup/memory/pods/a/memory.limit_in_bytes": "2147483648\n",
+			"sys/fs/cgroup/memory/pods/memory.limit_in_bytes":   "1073741824\n",
+		}, 1 << 30},
+		"version 1, a hidden parent": {map[string]string{
+			"proc/meminfo": machine, "proc/self/cgroup": "4:memory:/ecs/task/a\n",
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"sys/fs/cgroup/memory/memory.stat": "cache 4096\n" +
+				"hierarchical_memory_limit 1073741824\nhierarchical_memsw_limit 2147483648\n",
+		}, 1 << 30},
 		"version 1, no limit": {map[string]string{
 			"proc/meminfo": machine, "proc/self/cgroup": "4:memory:/\n",
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",

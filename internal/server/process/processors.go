@@ -44,7 +44,8 @@ var processThreads = sync.OnceValue(func() *spareThreads {
 // needsSpares reports whether spare threads help. They would use up a container's quota early,
 // and then all threads would wait.
 func needsSpares(root fs.FS, cpus int) bool {
-	return cpus <= smallCPUsMax && len(groupLimits(root, "cpu", "cpu.cfs_quota_us", "cpu.max")) == 0
+	quotas := groupLimits(root, "cpu", []string{"cpu.cfs_quota_us"}, []string{"cpu.max"})
+	return cpus <= smallCPUsMax && len(quotas) == 0
 }
 
 // noteWork is called when a flush or a compaction begins, and when it ends. It does not block:
