@@ -165,6 +165,7 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
 	}
 	e.start.settings.Config.EtcdTLS = config.EtcdTLS(t.TLS)
+	e.start.settings.Warnings = t.Warnings
 	var ignored []any
 	for _, note := range t.Ignored {
 		ignored = append(ignored, "--"+note.Flag, note.Text)

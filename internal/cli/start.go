@@ -125,6 +125,7 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	}
 	o := server.Options{Stderr: log}
 	if s.asEtcd {
+		s.takeover.AllowPlaintext = s.settings.Config.AllowPlaintext
 		o.Prepare = s.takeover.Prepare
 	}
 	if s.settings.Config.Pprof {

@@ -3,8 +3,10 @@ package transport
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net/http"
+	"syscall"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
@@ -85,10 +87,21 @@ const etcdProbe = "GET /raft/probing HTTP/1.0\r\n\r\n"
 // explainEtcd returns ErrEtcdPeer if that is why a question has failed with err, and else err. etcd
 // answers a hello with an HTTP error or not at all, depending on the bytes in it.
 func explainEtcd(ctx context.Context, opts Options, address string, err error) error {
-	if !errors.Is(err, errHTTPAnswer) && !errors.Is(err, errSilence) &&
-		!errors.Is(err, errClosedByPeer) {
+	_, isPlain := errors.AsType[tls.RecordHeaderError](err)
+	if !isPlain && !errors.Is(err, errHTTPAnswer) && !errors.Is(err, errSilence) &&
+		!errors.Is(err, errClosedByPeer) && !errors.Is(err, syscall.ECONNRESET) {
 		return err
 	}
+	// The probe has no secret, and with the same flags as this node etcd may run without TLS.
+	plain := opts
+	plain.TLS = nil
+	if runsEtcd(ctx, opts, address) || opts.TLS != nil && runsEtcd(ctx, plain, address) {
+		return ErrEtcdPeer
+	}
+	return err
+}
+
+func runsEtcd(ctx context.Context, opts Options, address string) bool {
 	probed := dialOnce(ctx, opts, address, func(_ *Transport, c *conn) error {
 		if err := c.write([]byte(etcdProbe)); err != nil {
 			return err
@@ -99,10 +112,7 @@ func explainEtcd(ctx context.Context, opts Options, address string, err error) e
 		}
 		return err
 	})
-	if errors.Is(probed, ErrEtcdPeer) {
-		return probed
-	}
-	return err
+	return errors.Is(probed, ErrEtcdPeer)
 }
 
 // isEtcdPeer reports whether the HTTP request that has begun to arrive is for etcd's Raft.

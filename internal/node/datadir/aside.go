@@ -49,7 +49,7 @@ func (d *Dir) ListMovable() ([]string, error) {
 	names, err := List(d.FS, d.Path)
 	if d.MustStay() {
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return isForeign(name) || name == FenceFile || name == StrictFile
+			return isForeign(name) || name == FenceFile || name == StrictFile || name == PeerTLSFile
 		})
 	}
 	return names, err

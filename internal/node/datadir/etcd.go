@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 
@@ -22,6 +23,8 @@ const (
 	ForcedFile = "FORCED"
 	// StrictFile keeps IsStrict true.
 	StrictFile = "STRICT"
+	// PeerTLSFile exists if peers need their certificates at http URLs too.
+	PeerTLSFile = "PEER-TLS"
 	// TakeoverDir has what the last takeover has kept. StagingDir is that of an unfinished one.
 	TakeoverDir = "takeover"
 	StagingDir  = TakeoverDir + unfinished
@@ -29,7 +32,7 @@ const (
 
 func isOfTakeover(name string) bool {
 	return name == EtcdDir || name == FenceFile || name == ForcedFile || name == StrictFile ||
-		strings.HasPrefix(name, TakeoverDir)
+		name == PeerTLSFile || strings.HasPrefix(name, TakeoverDir)
 }
 
 // IsStrict reports whether a node has run in a directory by the rules of miruvor start, as miruvor
@@ -52,23 +55,28 @@ func HoldsEtcd(dir string) bool { return RefuseEtcdData(vfs.Default, dir) != nil
 // snapshot would serve the data from before the restore.
 func RefuseEtcdData(files vfs.FS, dir string) error {
 	for _, parent := range []string{dir, files.PathJoin(dir, StagingDir)} {
-		if path := files.PathJoin(parent, EtcdDir); hasFiles(files, path) {
+		if d := (&Dir{Path: parent, FS: files}); d.hasEtcdFiles() {
 			return kv.Invalid("data: %s holds the data of an etcd, in %s. To take it over, start "+
 				"with miruvor etcd and etcd's flags, or give its snapshot to miruvor restore. To "+
-				"start without it, move %[2]s away", dir, path)
+				"start without it, move %[2]s away", dir, d.Join(EtcdDir))
 		}
 	}
 	return nil
 }
 
-// hasFiles reports whether a path may hold more than empty directories.
-func hasFiles(files vfs.FS, path string) bool {
-	if _, err := files.Stat(path); err != nil {
+// hasEtcdFiles reports whether EtcdDir may hold more than empty directories and placeholders.
+func (d *Dir) hasEtcdFiles() bool {
+	if !d.exists(EtcdDir) {
 		return false
 	}
-	names, err := List(files, path)
-	return err != nil && !errors.Is(err, fs.ErrNotExist) ||
-		slices.ContainsFunc(names, func(name string) bool {
-			return !isEmptyDir(files, files.PathJoin(path, name))
-		})
+	folders, err := List(d.FS, d.Join(EtcdDir))
+	for _, folder := range folders {
+		folder = path.Join(EtcdDir, folder)
+		isEtcds := func(name string) bool { return !d.IsPlaceholder(path.Join(folder, name)) }
+		names, err := List(d.FS, d.Join(folder))
+		if err != nil || slices.ContainsFunc(names, isEtcds) {
+			return true
+		}
+	}
+	return err != nil && !errors.Is(err, fs.ErrNotExist)
 }

@@ -28,9 +28,7 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 		return err
 	}
 	peer, ran := listed[own].Peer, lifecycle.Description{Cluster: desc.Cluster, Node: desc.Node}
-	if !slices.ContainsFunc(listed, func(m node.Member) bool {
-		return m.Peer != peer && s.report(ctx, m.Peer).AwaitsAnew(peer, ran)
-	}) {
+	if !s.isAwaited(ctx, peer, ran) {
 		return nil
 	}
 	c.Logger.Warn("the node was added as a new member, and starts without its former data",
@@ -46,11 +44,34 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 	})
 }
 
+// advertiseAsAdded makes a new member advertise its address in the list of members, if it was added
+// with that. etcd allows a host name in one flag, and its IP address in the other.
+func (s *start) advertiseAsAdded(ctx context.Context) error {
+	c, listed := s.cfg, s.cfg.Cluster.Hints
+	own := slices.IndexFunc(listed, func(m node.Member) bool { return m.Name == c.Name })
+	if own >= 0 && listed[own].Peer != c.AdvertisePeer && c.Cluster.MustExist &&
+		!c.Cluster.Recorded && s.isAwaited(ctx, listed[own].Peer, lifecycle.Description{}) {
+		c.AdvertisePeer = listed[own].Peer
+	}
+	return nil
+}
+
+// isAwaited asks the other members for lifecycle.Report.AwaitsAnew.
+func (s *start) isAwaited(ctx context.Context, peer string, ran lifecycle.Description) bool {
+	return slices.ContainsFunc(s.cfg.Cluster.Hints, func(m node.Member) bool {
+		return m.Peer != peer && s.report(ctx, m.Peer).AwaitsAnew(peer, ran)
+	})
+}
+
 // report returns that of the node at an address, which is empty if none answers.
 func (s *start) report(ctx context.Context, address string) *lifecycle.Report {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	if hello, body, err := transport.AskForReport(ctx, s.transportOptions(), address); err == nil {
+	return askForReport(ctx, s.transportOptions(), address)
+}
+
+func askForReport(ctx context.Context, opts transport.Options, address string) *lifecycle.Report {
+	if hello, body, err := transport.AskForReport(ctx, opts, address); err == nil {
 		if r, err := lifecycle.DecodeReport(&hello, body); err == nil {
 			return r
 		}

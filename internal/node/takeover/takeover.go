@@ -25,10 +25,11 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
-// Options are etcd's flags of the same names.
+// Options are the flags of the same names.
 type Options struct {
 	WALDir          string
 	ForceNewCluster bool
+	AllowPlaintext  bool
 	// beforeRename is nil except in tests. An error stands for a crash.
 	beforeRename func() error
 	// quorumWait is 0 except in tests.
@@ -45,18 +46,22 @@ type start struct {
 // Prepare makes c.Dir the directory of a node, and changes c to fit it. If there is data of etcd,
 // it waits for the other members until ctx ends. c.Logger must be set.
 func (o Options) Prepare(ctx context.Context, c *node.Config) error {
-	if c.Durability == node.DurabilityMemory {
-		return nil
-	}
 	s := &start{Options: o, cfg: c, dir: directory{path: c.Dir, beforeRename: o.beforeRename}}
+	if c.Durability == node.DurabilityMemory {
+		return s.demandCertificates(ctx)
+	}
 	for _, step := range []func(context.Context) error{
-		s.markOrigin, s.takeOver, s.repeatIfOutvoted, s.rejoinIfWiped, s.forceNewCluster,
+		s.markOrigin, s.advertiseAsAdded, s.demandCertificates,
+		s.takeOver, s.repeatIfOutvoted, s.rejoinIfWiped, s.forceNewCluster,
 	} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	return s.configure()
+	if err := s.configure(); err != nil {
+		return err
+	}
+	return s.dir.satisfySidecars()
 }
 
 // markOrigin makes sure that datadir.IsStrict has the same result at later starts.
@@ -82,6 +87,9 @@ func (s *start) takeOver(ctx context.Context) error {
 	}
 	err := s.dir.withLock(func() error {
 		if err := s.dir.settle(); err != nil || !datadir.HoldsEtcd(s.dir.path) {
+			return err
+		}
+		if err := s.dir.removePlaceholders(); err != nil {
 			return err
 		}
 		from, err := s.openEtcd()

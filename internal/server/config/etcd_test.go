@@ -75,3 +75,26 @@ func TestUpgradeOpensNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestAFounderAdvertisesItsSRVRecord(t *testing.T) {
+	for state, want := range map[string]string{"new": "a.test:2", "existing": "127.0.0.1:2"} {
+		c := Default()
+		c.AsEtcd, c.Discovers, c.InitialClusterState, c.Dir = true, true, state, t.TempDir()
+		c.Name, c.MemberURLs = "a", "a=http://a.test:2,b.test:2=http://b.test:2"
+		c.AdvertisePeer = "http://127.0.0.1:2"
+		if r, err := c.Resolve(); err != nil || r.Node.AdvertisePeer != want {
+			t.Errorf("%s: %s, %v", state, r.Node.AdvertisePeer, err)
+		}
+	}
+}
+
+func TestFlagsThatKeepNobodyOutGetAWarning(t *testing.T) {
+	c := Default()
+	c.AsEtcd, c.EtcdTLS.PeerCertRequired, c.ClientCertRequired = true, true, true
+	r, err := c.Resolve()
+	for _, want := range []string{"restrict peers keep nobody out", "clients need no certificate"} {
+		if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), want) {
+			t.Errorf("%q, %v; want %q", r.Warnings, err, want)
+		}
+	}
+}

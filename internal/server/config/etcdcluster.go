@@ -35,12 +35,23 @@ func (r *resolver) resolveAsEtcd(out *Resolved) {
 		listed = founders.Peer
 	}
 	plain := r.resolvePeerURLs(out, listed, memberURLs)
+	if r.isKnownBySRV(listed) {
+		r.AdvertisePeer = listed
+	}
 	moreClients := r.resolveClientURLs(out)
 	out.Node, out.Sites = r.node(), r.sites()
 	out.Node.MoreClients = moreClients
 	out.Node.Cluster = r.cluster(listed != "")
 	cluster := &out.Node.Cluster
 	cluster.Plain, cluster.Recorded, cluster.Hints = plain, founders != nil, given
+}
+
+// isKnownBySRV reports whether listed is a founder's SRV record. The other founders know neither
+// its name nor what its flags advertise, so it has to use that address.
+func (r *resolver) isKnownBySRV(listed string) bool {
+	isRecord := func(m node.Member) bool { return m.Name == m.Peer }
+	return r.Discovers && r.InitialClusterState == "new" && listed == r.listedPeer() &&
+		slices.ContainsFunc(r.InitialCluster, isRecord)
 }
 
 // readMembers sets InitialCluster from MemberURLs, and returns all URLs in it.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -45,7 +46,9 @@ func (r *resolver) readURLs(flag, text string, port int, secure bool) []netaddr.
 func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netaddr.URL) string {
 	hasCert := out.PeerTLS.Enabled()
 	bound := r.readURLs("peer", r.Peer, notation.PeerPort, hasCert)
-	if hasCert && r.impliesTLS("peer", bound) {
+	// Whether a node that verifies its peers does so at http URLs is up to package takeover.
+	verifies := out.PeerTLS.Verification == certs.VerifyBoth && !r.AllowPlaintext
+	if hasCert && (r.strict || !verifies) && r.impliesTLS("peer", bound) {
 		setTLS(bound)
 	}
 	secure := slices.ContainsFunc(bound, hasTLS)
@@ -84,6 +87,8 @@ func (r *resolver) resolveClientURLs(out *Resolved) string {
 		"--client is %q, which needs --cert-file and --key-file, or --auto-tls", r.Client)
 	r.refuseIf(slices.ContainsFunc(metrics, hasTLS) && !hasCert, // tools look for etcd's message
 		"client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")
+	r.unwiseIf(r.ClientCertRequired && slices.ContainsFunc(bound, isPlain),
+		"clients need no certificate at the http URLs of --client")
 	out.Clients, out.Metrics = listenAddresses(bound), listenAddresses(metrics)
 
 	advertised := r.readURLs("advertise-client", r.AdvertiseClient, notation.ClientPort, secure)

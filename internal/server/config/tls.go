@@ -127,6 +127,8 @@ func (r *resolver) peerTLS() PeerTLS {
 	switch {
 	case r.AsEtcd && files.Cert+files.Key == "":
 		// An https URL without a certificate is refused with the addresses.
+		r.unwiseIf(hasCA || r.EtcdTLS.PeerCertRequired || r.PeerAllowedNames+r.PeerCRL != "",
+			"without --peer-cert-file, the flags that restrict peers keep nobody out")
 	case !r.AsEtcd && !hasCA && (*files != certs.Files{} || r.PeerAllowedNames+r.PeerCRL != ""):
 		r.add(errors.New("nodes speak TLS only with --peer-ca-file, which says whose " +
 			"certificates count"))

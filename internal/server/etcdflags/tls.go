@@ -48,11 +48,13 @@ func (t *Translation) dropUnusedTLS() {
 	isSecure := strings.Contains(urls, "https:") || strings.Contains(urls, "unixs:")
 	switch {
 	case v["listen-client-urls"] != "" && !isSecure:
+		t.warnOfOpenPort("client-cert-auth", "trusted-ca-file", "client-crl-file")
 		t.drop("no URL for clients is https", "cert-file", "key-file", "trusted-ca-file",
 			"client-cert-auth", "auto-tls", "client-crl-file")
 	case v["cert-file"] != "":
 		t.drop("there is a certificate", "auto-tls")
 	case v["auto-tls"] == "true" && v["trusted-ca-file"] == "":
+		t.warnOfOpenPort("client-cert-auth")
 		t.drop("--auto-tls verifies no certificates", "client-cert-auth")
 	}
 	switch {
@@ -61,6 +63,16 @@ func (t *Translation) dropUnusedTLS() {
 	case v["peer-auto-tls"] == "true":
 		t.drop("--peer-auto-tls verifies no certificates", "peer-trusted-ca-file", "peer-crl-file",
 			"peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname")
+	}
+}
+
+// warnOfOpenPort warns of flags that are meant to keep clients out, and will be dropped.
+func (t *Translation) warnOfOpenPort(flags ...string) {
+	for _, flag := range flags {
+		if t.values.Get(flag) != Find(flag).Default {
+			t.Warnings = append(t.Warnings, "--"+flag+" keeps nobody out: that needs an https "+
+				"URL in --listen-client-urls, and a CA")
+		}
 	}
 }
 

@@ -22,7 +22,9 @@ type Translation struct {
 	Settings []Setting
 	// Ignored are the flags that were given and change nothing.
 	Ignored []Note
-	TLS     TLS
+	// Warnings are for the log.
+	Warnings []string
+	TLS      TLS
 	// Members is --initial-cluster. Discovery, unless nil, says where to find them instead.
 	Members   string
 	Discovery *discovery.Settings

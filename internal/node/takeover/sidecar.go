@@ -1,0 +1,64 @@
+package takeover
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/node/datadir"
+)
+
+// satisfySidecars makes a node's directory pass for that of an etcd with data. Sidecars delete
+// any other, or restore a backup over it. An operator who has deleted the folder member wants that.
+func (d directory) satisfySidecars() error {
+	if !d.has(datadir.DescriptionFile) || !d.has(datadir.FenceFile) ||
+		!d.has(datadir.EtcdDir, "snap") || datadir.HoldsEtcd(d.path) {
+		return nil
+	}
+	if err := os.MkdirAll(d.join(datadir.EtcdDir, "wal"), 0o700); err != nil {
+		return err
+	}
+	if d.hasValidator() {
+		for _, part := range datadir.Placeholders {
+			if err := d.writePlaceholder(part); err != nil {
+				return err
+			}
+		}
+	}
+	return syncPath(d.join(datadir.EtcdDir))
+}
+
+// hasValidator reports whether Gardener's etcd-backup-restore, which opens etcd's files, looks after
+// the directory. It leaves a file beside it, except on a member that it has just added; there its
+// name for the directory tells. Elsewhere a script might copy a placeholder as a backup.
+func (d directory) hasValidator() bool {
+	return d.has("..", "safe_guard") || filepath.Base(d.path) == "new.etcd"
+}
+
+func (d directory) writePlaceholder(part string) error {
+	if d.has(part) {
+		return nil
+	}
+	unfinished := d.join(datadir.EtcdDir, ".placeholder")
+	if err := writeFile(unfinished, func(file *os.File) error {
+		_, err := file.Write(datadir.Placeholder(part))
+		return err
+	}); err != nil {
+		return err
+	}
+	return d.rename(unfinished, d.join(part))
+}
+
+// removePlaceholders deletes those that a restore has not overwritten.
+func (d directory) removePlaceholders() error {
+	dir := &datadir.Dir{Path: d.path, FS: vfs.Default}
+	for _, part := range datadir.Placeholders {
+		if dir.IsPlaceholder(part) {
+			if err := d.remove(part); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
