@@ -108,6 +108,8 @@ type Config struct {
 	Listen          string
 	AdvertisePeer   string
 	AdvertiseClient string
+	// ReusePort binds all ports with SO_REUSEPORT.
+	ReusePort bool
 	// MoreClients is wire.Node.MoreClients.
 	MoreClients string
 	// Listener, unless nil, is bound to Listen already. A node that has started closes it.

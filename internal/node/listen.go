@@ -36,7 +36,7 @@ func (c *Config) checkListen() error {
 		return nil
 	}
 	for _, u := range netaddr.Split(c.Listen) {
-		l, err := u.Listen()
+		l, err := u.Listen(c.ReusePort)
 		if err != nil {
 			return kv.Invalid("peer: %v", ExplainListen(u.Addr, err))
 		}

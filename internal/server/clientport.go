@@ -89,7 +89,7 @@ func newClientServer(
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
-		StrictReconfig: c.StrictReconfig,
+		StrictReconfig: c.StrictReconfig, LearnersMax: c.LearnersMax,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
 	followers, _ := behind.(httpapi.Followers)
@@ -115,7 +115,7 @@ func newClientServer(
 		Server: s.grpc, Store: behind, Maintainer: behind,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
 		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
-		Registry: registry, ClaimConn: s.claimGatewayConn,
+		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway,
 	})
 	if err == nil {
 		if err = s.enableTLS(c, registry); err != nil {

@@ -23,10 +23,10 @@ type Listeners struct {
 
 // Listen binds all addresses for clients and metrics, or none.
 func Listen(c *config.Resolved) (l Listeners, err error) {
-	if l.Clients, err = bindAll("client", c.Clients); err != nil {
+	if l.Clients, err = bindAll("client", c.Clients, c.Node.ReusePort); err != nil {
 		return Listeners{}, err
 	}
-	if l.Metrics, err = bindAll("metrics", c.Metrics); err != nil {
+	if l.Metrics, err = bindAll("metrics", c.Metrics, c.Node.ReusePort); err != nil {
 		l.Close()
 		return Listeners{}, err
 	}
@@ -46,11 +46,11 @@ func closeAll(listeners []net.Listener) {
 
 // Bind binds the address of a flag. An error names the flag.
 func Bind(flag, address string) (net.Listener, error) {
-	return bind(flag, netaddr.URL{Addr: address})
+	return bind(flag, netaddr.URL{Addr: address}, false)
 }
 
-func bind(flag string, u netaddr.URL) (net.Listener, error) {
-	listener, err := u.Listen()
+func bind(flag string, u netaddr.URL, reusePort bool) (net.Listener, error) {
+	listener, err := u.Listen(reusePort)
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w", flag, node.ExplainListen(u.Addr, err))
 	}
@@ -58,9 +58,10 @@ func bind(flag string, u netaddr.URL) (net.Listener, error) {
 }
 
 // bindAll binds all addresses of a flag, or none.
-func bindAll(flag string, addresses []config.Address) (listeners []net.Listener, err error) {
+func bindAll(flag string, addresses []config.Address, reusePort bool) ([]net.Listener, error) {
+	var listeners []net.Listener
 	for _, a := range addresses {
-		listener, err := bind(flag, netaddr.URL{Addr: a.HostPort, Unix: a.Unix})
+		listener, err := bind(flag, netaddr.URL{Addr: a.HostPort, Unix: a.Unix}, reusePort)
 		if err != nil {
 			closeAll(listeners)
 			return nil, err

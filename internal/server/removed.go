@@ -28,7 +28,7 @@ func (Removed) Status(context.Context) (kv.Status, error) {
 
 // Serve answers health checks at the addresses for metrics, until ctx ends.
 func (Removed) Serve(ctx context.Context, c *config.Resolved) error {
-	listeners, err := bindAll("metrics", c.Metrics)
+	listeners, err := bindAll("metrics", c.Metrics, c.Node.ReusePort)
 	if err != nil {
 		c.Node.Logger.Warn("health checks get no answer", "error", err)
 	}

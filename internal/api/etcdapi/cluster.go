@@ -20,6 +20,7 @@ type clusterServer struct {
 	refreshMap           func(context.Context) error
 	peersSpeakTLS        bool
 	strict               bool
+	learnersMax          *int
 	removals, promotions unconfirmed
 }
 

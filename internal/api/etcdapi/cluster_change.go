@@ -35,6 +35,9 @@ func (s *clusterServer) MemberAdd(
 	}
 	add := s.nodes.AddNode
 	if r.IsLearner {
+		if err := s.requireRoomForLearner(ctx); err != nil {
+			return nil, err
+		}
 		add = s.nodes.AddLearner
 	}
 	id, err := add(ctx, "", peer)
@@ -56,6 +59,33 @@ func (s *clusterServer) MemberAdd(
 		members = append(members, added)
 	}
 	return &pb.MemberAddResponse{Header: s.api.header(ctx, 0), Member: added, Members: members}, nil
+}
+
+// requireRoomForLearner refuses a learner beyond Options.LearnersMax. Concurrent calls may pass:
+// the limit only bounds the load of catching up.
+func (s *clusterServer) requireRoomForLearner(ctx context.Context) error {
+	if s.learnersMax == nil {
+		return nil
+	}
+	if s.refreshMap != nil {
+		if err := s.refreshMap(ctx); err != nil {
+			return toMemberError(err)
+		}
+	}
+	st, err := s.api.store.Status(ctx)
+	if err != nil {
+		return toEtcdError(err)
+	}
+	learners := 0
+	for _, n := range st.Nodes {
+		if n.Learner && !n.Leaving {
+			learners++
+		}
+	}
+	if learners < *s.learnersMax {
+		return nil
+	}
+	return cmp.Or(s.api.requireRoot(ctx, "change the members"), rpctypes.ErrGRPCTooManyLearners)
 }
 
 // requireSteadyQuorum refuses a change while the quorum depends on members that have just

@@ -54,6 +54,8 @@ type Options struct {
 	PeersSpeakTLS bool
 	// StrictReconfig is etcd's strict-reconfig-check: see requireSteadyQuorum.
 	StrictReconfig bool
+	// LearnersMax is etcd's max-learners, nil for no limit.
+	LearnersMax *int
 	// SnapshotDir is the directory for snapshots until they are sent. Empty is the
 	// system's directory for temporary files.
 	SnapshotDir string
@@ -110,7 +112,7 @@ func New(opts Options) *API {
 	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
-		strict: opts.StrictReconfig,
+		strict: opts.StrictReconfig, learnersMax: opts.LearnersMax,
 	}
 	if a.users != nil {
 		opts.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

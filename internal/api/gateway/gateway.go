@@ -54,6 +54,8 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Next gets the requests that are not etcd's.
 	Next http.Handler
+	// NoServices answers calls under /v3/ with 404. The health checks stay.
+	NoServices bool
 	// Opened, if not nil, blocks calls under /v3/ until it is closed.
 	Opened <-chan struct{}
 	// RequestTimeout limits a health check; 0 means 5 s.
@@ -77,11 +79,12 @@ type Gateway struct {
 	browserPolicy *browserPolicy
 	origins       []string
 	// services are the routes below /v3/, probes the others.
-	services  *websockets
-	probes    map[string]http.Handler
-	link      *link
-	opened    <-chan struct{}
-	claimConn func(*http.Request) error
+	services   *websockets
+	probes     map[string]http.Handler
+	link       *link
+	opened     <-chan struct{}
+	claimConn  func(*http.Request) error
+	noServices bool
 	// unsent counts the bytes of long responses that clients have not read yet.
 	unsent atomic.Int64
 }
@@ -101,7 +104,7 @@ func New(opts Options) (*Gateway, error) {
 	return &Gateway{
 		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
 		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
-		claimConn: opts.ClaimConn,
+		claimConn: opts.ClaimConn, noServices: opts.NoServices,
 	}, nil
 }
 
@@ -125,6 +128,10 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	path := currentPath(r.URL.Path)
 	if strings.HasPrefix(path, servicesPath) {
+		if g.noServices {
+			http.Error(w, "the JSON API is off: --enable-grpc-gateway=false", http.StatusNotFound)
+			return
+		}
 		g.serveService(w, r, path)
 		return
 	}

@@ -31,11 +31,11 @@ func TestOnlyDeadSocketsAreReplaced(t *testing.T) {
 	t.Chdir(t.TempDir())
 	u := URL{Addr: "s", Unix: true}
 	for range 2 {
-		l, err := u.Listen()
+		l, err := u.Listen(false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := u.Listen(); err == nil {
+		if _, err := u.Listen(false); err == nil {
 			t.Error("a socket in use was replaced")
 		}
 		conn, err := Dial(t.Context(), "unix://a,unix://s,unix://z")
@@ -49,7 +49,7 @@ func TestOnlyDeadSocketsAreReplaced(t *testing.T) {
 	if err := os.WriteFile("file", []byte("data"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (URL{Addr: "file", Unix: true}).Listen(); err == nil {
+	if _, err := (URL{Addr: "file", Unix: true}).Listen(false); err == nil {
 		t.Error("a file was replaced")
 	}
 }

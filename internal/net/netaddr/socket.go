@@ -11,14 +11,19 @@ import (
 	"time"
 )
 
-// Listen binds u. It replaces the Unix socket of a process that was killed.
-func (u URL) Listen() (net.Listener, error) {
+// Listen binds u. It replaces the Unix socket of a process that was killed. With reusePort, other
+// sockets that have SO_REUSEPORT may be bound to the same port.
+func (u URL) Listen(reusePort bool) (net.Listener, error) {
 	if u.Unix && isLeftOver(u.Addr) {
 		if err := os.Remove(u.Addr); err != nil {
 			return nil, err
 		}
 	}
-	return net.Listen(u.Network(), u.Addr)
+	var config net.ListenConfig
+	if reusePort && !u.Unix {
+		config.Control = setReusePort
+	}
+	return config.Listen(context.Background(), u.Network(), u.Addr)
 }
 
 // isLeftOver reports whether path is a socket without a listener, or an empty file that reserves

@@ -20,10 +20,10 @@ type network interface {
 }
 
 // tcp is the real network, with Unix sockets. Go sets TCP_NODELAY on every connection.
-type tcp struct{}
+type tcp struct{ reusePort bool }
 
-func (tcp) listen(address string) (net.Listener, error) {
-	l, err := netaddr.Split(address)[0].Listen()
+func (n tcp) listen(address string) (net.Listener, error) {
+	l, err := netaddr.Split(address)[0].Listen(n.reusePort)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("peer address %s is taken by another process; "+
 			"this is where other nodes reach this one (--peer): %w", address, err)

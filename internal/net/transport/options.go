@@ -31,6 +31,8 @@ type Options struct {
 	Listen string
 	// Listener, unless nil, is bound to Listen already. Close closes it.
 	Listener net.Listener
+	// ReusePort binds Listen with SO_REUSEPORT.
+	ReusePort bool
 	// Plain lists addresses, to listen on or to dial, at which TLS is optional.
 	Plain string
 	// Formats are the data formats that this version of the software can read.
@@ -182,7 +184,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.network == nil {
-		o.network = tcp{}
+		o.network = tcp{reusePort: o.ReusePort}
 	}
 	return o
 }

@@ -29,7 +29,7 @@ func (d directory) satisfySidecars() error {
 	return syncPath(d.join(datadir.EtcdDir))
 }
 
-// hasValidator reports whether Gardener's etcd-backup-restore, which opens etcd's files, looks after
+// hasValidator reports whether Gardener's etcd-backup-restore, which opens etcd's files, checks
 // the directory. It leaves a file beside it, except on a member that it has just added; there its
 // name for the directory tells. Elsewhere a script might copy a placeholder as a backup.
 func (d directory) hasValidator() bool {

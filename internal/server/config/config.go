@@ -28,6 +28,10 @@ const DataRoot = "miruvor-data"
 type Config struct {
 	// StrictReconfig is etcd's strict-reconfig-check.
 	StrictReconfig bool
+	// LearnersMax is etcd's max-learners, nil for no limit.
+	LearnersMax *int
+	// ReusePort is etcd's socket-reuse-port, NoGateway the opposite of enable-grpc-gateway.
+	ReusePort, NoGateway bool
 	// AsEtcd is true for settings from etcd's flags. What etcd starts with then gets a warning
 	// instead of an error.
 	AsEtcd bool

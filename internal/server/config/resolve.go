@@ -42,6 +42,8 @@ type Resolved struct {
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
 	StrictReconfig   bool
+	LearnersMax      *int
+	NoGateway        bool
 	Sites            Sites
 	// PeerURLs are those that the node advertises, with AsEtcd.
 	PeerURLs []netaddr.URL
@@ -98,6 +100,7 @@ func (c Config) Resolve() (*Resolved, error) {
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
 		AuditLog: c.AuditLog, GRPC: c.grpc(), StrictReconfig: c.StrictReconfig,
 		ProgressInterval: c.WatchProgressInterval, Meter: r.meter(), Tracing: r.tracing(),
+		LearnersMax: c.LearnersMax, NoGateway: c.NoGateway,
 	}
 	if c.AsEtcd {
 		r.resolveAsEtcd(out)
@@ -119,7 +122,7 @@ func (c Config) Resolve() (*Resolved, error) {
 
 func (r *resolver) node() node.Config {
 	n := node.Config{
-		Name: r.Name, Dir: r.Dir,
+		Name: r.Name, Dir: r.Dir, ReusePort: r.ReusePort,
 		Listen: r.Peer, AdvertisePeer: r.AdvertisePeer, AdvertiseClient: r.AdvertiseClient,
 		Durability: node.Durability(r.Durability), Engine: storage.Name(r.StorageEngine),
 		QuotaBytes: r.QuotaBytes, CacheBytes: r.CacheBytes,

@@ -62,7 +62,7 @@ var experimental = func() map[string]*Flag {
 
 const (
 	notNeeded    = "Miruvor does not need it"
-	featureGates = "they switch parts of etcd that Miruvor has not"
+	featureGates = "lease checkpoints are always on; the others switch parts that Miruvor has not"
 	ofRaft       = "elections and heartbeats have fixed times"
 	ofPeers      = "connections between nodes have fixed timeouts"
 	ofStorage    = "the data is not stored by bbolt"
@@ -262,7 +262,7 @@ var Flags = []Flag{
 		Text: "members can change once a majority has been connected for 5 s. " +
 			"Even with `false`, no change may cost the majority",
 	},
-	{Name: "max-learners", Default: "1", Effect: Ignored, Text: "learners have no limit"},
+	{Name: "max-learners", Default: "1", Text: "without it there is no limit"},
 	{Name: "backend-batch-interval", Default: "0s", Effect: Ignored, Text: ofStorage},
 	{Name: "backend-batch-limit", Default: "0", Effect: Ignored, Text: ofStorage},
 	{Name: "backend-bbolt-freelist-type", Effect: Ignored, Text: ofStorage},
@@ -270,7 +270,10 @@ var Flags = []Flag{
 		Name: "bootstrap-defrag-threshold-megabytes", Default: "0", Effect: Ignored,
 		Text: ofStorage,
 	},
-	{Name: "memory-mlock", Default: "false", Effect: Ignored, Text: ofStorage},
+	{
+		Name: "memory-mlock", Default: "false", Effect: Ignored,
+		Text: "no file is mapped into memory. To keep the caches in RAM, turn swap off",
+	},
 	{Name: "compaction-batch-limit", Default: "0", Effect: Ignored, Text: ofCompaction},
 	{Name: "compaction-sleep-interval", Default: "0s", Effect: Ignored, Text: ofCompaction},
 	{
@@ -286,14 +289,11 @@ var Flags = []Flag{
 		Text: "there is no downgrade",
 	},
 	{Name: "v2-deprecation", Default: "write-only", Effect: Ignored, Text: notNeeded},
-	{
-		Name: "socket-reuse-port", Default: "false", Effect: Ignored,
-		Text: "a port is never shared with another process",
-	},
+	{Name: "socket-reuse-port", Default: "false"},
 	{Name: "socket-reuse-address", Default: "false", Effect: Ignored, Text: "it is always on"},
 	{
-		Name: "enable-grpc-gateway", Default: "true", Effect: Ignored,
-		Text: "the JSON API is always there",
+		Name: "enable-grpc-gateway", Default: "true",
+		Text: "`false` turns off `/v3/`. Miruvor's own HTTP API stays",
 	},
 	{
 		Name: "warning-apply-duration", Default: "100ms", Setting: "slow-request",

@@ -25,6 +25,8 @@ type Translation struct {
 	// Warnings are for the log.
 	Warnings []string
 	TLS      TLS
+	// LearnersMax is nil unless --max-learners is given.
+	LearnersMax *int
 	// Members is --initial-cluster. Discovery, unless nil, says where to find them instead.
 	Members   string
 	Discovery *discovery.Settings
@@ -63,7 +65,19 @@ func Translate(v Values) (*Translation, error) {
 		}
 	}
 	t.discovery()
+	t.maxLearners()
 	return t, errors.Join(t.problems...)
+}
+
+// maxLearners translates a flag that counts even with etcd's default value.
+func (t *Translation) maxLearners() {
+	if text := t.values["max-learners"]; text != "" {
+		count, err := strconv.Atoi(text)
+		if err != nil {
+			t.refuse("--max-learners is %q, it must be a number", text)
+		}
+		t.LearnersMax = &count
+	}
 }
 
 func (t *Translation) add(name, value string) {
