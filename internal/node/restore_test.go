@@ -53,7 +53,7 @@ func makeOriginal(t *testing.T) original {
 	c.awaitAll()
 	c.load(0, 300)
 	c.lease(0, 77, 9000, 40)
-	c.lease(0, 78, 60, 3)
+	c.lease(0, 78, 3600, 3)
 	c.lease(0, 79, 2, 0)
 	stop, wait := c.writeOn()
 	var o original
@@ -127,7 +127,9 @@ func restoredCluster(
 	t *testing.T, o original, size int, cl Cluster, from repair.Backup,
 ) *testCluster {
 	t.Helper()
-	c := planCluster(t, size, cl, Config{Durability: DurabilityOS})
+	c := planCluster(t, size, cl, Config{
+		Durability: DurabilityOS, hooks: testHooks{closeMax: 3 * patience},
+	})
 	for i := range size {
 		c.restore(i, o, from)
 	}
@@ -168,15 +170,17 @@ func TestRestoreIntoOtherShapes(t *testing.T) {
 	o := takeOriginal(t)
 	t.Run("1 node, 1 shard", func(t *testing.T) {
 		t.Parallel()
+		began := time.Now()
 		c := restoredCluster(t, o, 1, Cluster{Shards: 1}, repair.Backup{})
 		c.equals(o, o.sum.Revision+1)
-		c.hasLeases(o)
+		c.hasLeases(o, began)
 	})
 	t.Run("3 nodes, 8 shards", func(t *testing.T) {
 		t.Parallel()
+		began := time.Now()
 		c := restoredCluster(t, o, 3, Cluster{Shards: 8}, repair.Backup{Bump: 1000})
 		c.equals(o, o.sum.Revision+1000)
-		c.hasLeases(o)
+		c.hasLeases(o, began)
 		c.sameEverywhere()
 		c.checkStopped()
 	})
@@ -243,17 +247,18 @@ func (c *testCluster) watchFrom(from, first kv.Revision) {
 	}
 }
 
-// hasLeases checks that the backup's leases have their full time. The lease of two
+// hasLeases checks that the backup's leases had their full time at began. The lease of two
 // seconds and a revoked one must end with their keys.
-func (c *testCluster) hasLeases(o original) {
+func (c *testCluster) hasLeases(o original, began time.Time) {
 	c.t.Helper()
 	ctx := c.t.Context()
-	for id, want := range map[kv.LeaseID]int64{77: 9000, 78: 60} {
+	for id, want := range map[kv.LeaseID]int64{77: 9000, 78: 3600} {
 		l, err := c.nodes[0].LeaseTimeToLive(ctx, id, true)
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if l.Granted != want || l.TTL < want-10 || len(l.Keys) != countOn(o.kvs, id) {
+		passed := int64(time.Since(began)/time.Second) + 1
+		if l.Granted != want || l.TTL < want-passed || len(l.Keys) != countOn(o.kvs, id) {
 			c.t.Errorf("lease %d: %d of %d seconds, %d keys", id, l.TTL, l.Granted, len(l.Keys))
 		}
 	}

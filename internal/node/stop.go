@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,8 @@ func (n *Node) Stop(ctx context.Context) error {
 
 // awaitClosed waits for the result of close, for a limited time if the disk hangs.
 func (n *Node) awaitClosed(closed <-chan error) error {
-	late := time.After(handoverMax + closeMax)
+	limit := cmp.Or(n.cfg.hooks.closeMax, closeMax)
+	late := time.After(handoverMax + limit)
 	engineDown := n.engineDown
 	for {
 		select {
@@ -68,7 +70,7 @@ func (n *Node) awaitClosed(closed <-chan error) error {
 			}
 			return fmt.Errorf("the disk that holds %s takes longer than %v to write what is "+
 				"in memory; nothing is lost, the next start takes it from the log",
-				n.dir.Path, closeMax)
+				n.dir.Path, limit)
 		}
 	}
 }

@@ -29,6 +29,8 @@ type testHooks struct {
 	sizesPause time.Duration
 	// prefetchMax replaces the constant: a busy machine reads less in that time.
 	prefetchMax time.Duration
+	// closeMax replaces the constant: a busy machine looks like a disk that hangs.
+	closeMax time.Duration
 	// snapshotChecks has a channel for a shard: each value makes the sender of its snapshot
 	// check at once whether that should go on.
 	snapshotChecks map[kv.ShardID]chan struct{}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -37,25 +38,43 @@ func hangs(t *testing.T) (endpoint string, asked <-chan struct{}) {
 	return server.URL, seen
 }
 
+// A write may time out before it is sent. TestAWriteThatIsNeverAnswered has those that are sent.
 func TestAServerThatNeverAnswers(t *testing.T) {
 	endpoint, _ := hangs(t)
 	for command, want := range map[string]string{
 		"get a":   "miruvor: request timed out: no answer from ",
-		"put a b": "miruvor: outcome unknown, the write may or may not have happened: no answer",
+		"put a b": "miruvor: (outcome unknown, .*|request timed out): no answer from ",
 		"scan":    "miruvor: nothing came for 50ms\n",
 		"status":  "miruvor: request timed out: no answer from ",
 
 		"watch":              "miruvor: the watch did not begin within 50ms\n",
 		"lease keep-alive 1": "miruvor: request timed out: no answer from ",
-		"compact 1":          "miruvor: outcome unknown, the write may or may not have happened",
+		"compact 1":          "miruvor: (outcome unknown, .*|request timed out): no answer from ",
 	} {
 		args := append(strings.Fields(command), "--timeout", "50ms", "--endpoints", endpoint)
 		code, out, errs := inProcess(t.Context(), args...)
-		if code != term.ExitError || out != "" || !strings.HasPrefix(errs, want) {
+		if code != term.ExitError || out != "" || !regexp.MustCompile("^"+want).MatchString(errs) {
 			t.Errorf("%s: %d, %q, %q; want %q", command, code, out, errs, want)
 		}
 		if strings.Count(errs, "\n") != 1 || strings.Contains(errs, "context") {
 			t.Errorf("%s: not one line for people: %q", command, errs)
+		}
+	}
+}
+
+func TestAWriteThatIsNeverAnswered(t *testing.T) {
+	const want = "miruvor: outcome unknown, the write may or may not have happened: no answer"
+	endpoint, asked := hangs(t)
+	for _, command := range []string{"put a b", "compact 1"} {
+		ctx, expire := context.WithCancelCause(t.Context())
+		go func() {
+			<-asked
+			expire(context.DeadlineExceeded)
+		}()
+		args := append(strings.Fields(command), "--timeout", "1m", "--endpoints", endpoint)
+		code, out, errs := inProcess(ctx, args...)
+		if code != term.ExitError || out != "" || !strings.HasPrefix(errs, want) {
+			t.Errorf("%s: %d, %q, %q", command, code, out, errs)
 		}
 	}
 }
