@@ -220,7 +220,7 @@ func (c *cluster) build() {
 	}
 	c.atFirst = c.allShards()
 	for _, id := range c.order {
-		n := &node{c: c, id: id}
+		n := &node{c: c, id: id, program: program{installed: c.cfg.foundingRelease()}}
 		n.format()
 		c.nodes[id] = n
 	}

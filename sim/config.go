@@ -30,6 +30,8 @@ type Config struct {
 	Memory bool
 	// Recover ends the load with the loss of some nodes for good, and a recovery (recover.go).
 	Recover bool
+	// UpgradeFrom is N if release 0.N.0 founds the cluster (upgrade.go), else 0.
+	UpgradeFrom int
 	Edits
 	// Trace is how many lines of the trace are kept, 0 for none; Brief leaves out
 	// routine events.

@@ -18,6 +18,7 @@
 //	mapChanges        new and leaving nodes; moves, splits and merges of shards
 //	StepFault         a fault at one step of a transaction over several shards
 //	recovery          loses nodes for good, and recovers as an operator does (Config.Recover)
+//	release           what a node tells and understands until it is upgraded (Config.UpgradeFrom)
 //	tenant            a key space with its own clients and History; some come and go
 //	client            random operations, one after the other, never repeated
 //	task              a client's operations; some tasks keep an invariant of their own

@@ -44,6 +44,7 @@ func (c *faults) scheduleFaults() {
 		{f.Absence, c.beginAbsence},
 		{c.cfg.Tenants.Change, c.mapChanges.changeTenants},
 	}
+	c.scheduleUpgrades()
 	c.instances = make([]int, len(kinds))
 	for i, kind := range kinds {
 		if kind.mean > 0 {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -53,6 +52,7 @@ type node struct {
 	greetings []func() // not read yet
 	disk      disk
 	clock     clock
+	program   program
 	faultState
 	membership
 }
@@ -146,7 +146,7 @@ func (n *node) start() {
 		return
 	}
 	n.boot++
-	n.state = joining
+	n.state, n.program.running = joining, n.program.installed
 	n.note("start", uint64(n.boot), 0)
 	n.c.trace.sayf("%v starts", n.id)
 	n.clock = clock{
@@ -192,7 +192,7 @@ var onlyFounding = member.Founding{Directories: []member.Directory{{}}}
 func (n *node) memberConfig() member.Config {
 	cfg := member.Config{
 		Cluster: n.c.growth.id, Engine: n.engine, Logger: n.c.trace.logger(n.id),
-		Level:     feature.Current,
+		Level:     n.program.level(),
 		Self:      wire.Node{ID: n.id, Name: n.id.String(), Incarnation: n.directory},
 		Bootstrap: n.found,
 	}
@@ -240,6 +240,7 @@ func (n *node) work(restarted bool) {
 		if err != nil {
 			n.c.failf("%v: open worker %d: %v", n.id, i, err)
 		}
+		w.Replicas().SetLevel(n.program.level())
 		w.Replicas().SetFounders(n.c.cfg.founders(), id.FoundingLevel())
 		t := &thread{node: n, boot: n.boot, worker: w}
 		n.threads = append(n.threads, t)
@@ -333,6 +334,7 @@ func (n *node) receive(from kv.NodeID, m wire.Message) {
 		n.whenRunning(0, n.readGreetings)
 		return
 	}
+	n.checkKnowsMessage(&m)
 	if !n.serves() || n.sheds(&m) {
 		return
 	}

@@ -259,6 +259,7 @@ func (s runSpec) config() (Config, error) {
 	cfg := Steered(s.Seed, towards)
 	cfg.mayEnlarge()
 	cfg.mayAddTenants()
+	cfg.mayUpgrade()
 	m, err := mutant.Named(s.Mutant)
 	if err != nil {
 		return Config{}, err

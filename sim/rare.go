@@ -342,6 +342,7 @@ const (
 	FaultNewTenant
 	FaultRemovedTenant
 	FaultAtBirth
+	FaultUpgrade
 	FaultStream
 	FaultDrop
 	FaultLoss
@@ -357,7 +358,7 @@ var faultNames = [faultKinds]string{
 	"crash amid a write", "cut at first", "stopped clock", "old shard map", "moved replica",
 	"split shard", "grown shard", "merged shard", "merge called off",
 	"joining or leaving", "lost node", "long absence",
-	"new tenant", "removed tenant", "fault at a birth",
+	"new tenant", "removed tenant", "fault at a birth", "upgrade",
 	"broken snapshot",
 	"dropped message",
 	"lost message", "repeated message", "late message",

@@ -126,6 +126,7 @@ func (n *node) learn(m *placement.Map, last *uint64) {
 		n.c.failf("%v goes from version %d of the shard map to %d", n.id, *last, m.Version())
 	}
 	*last = m.Version()
+	n.checkKnowsMap(m)
 	if n.shards.Offer(m) {
 		n.follow(m)
 	}

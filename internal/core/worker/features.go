@@ -18,6 +18,13 @@ func (rs *Replicas) SetFounders(nodes []kv.NodeID, level wire.Level) {
 	rs.levelsChanged()
 }
 
+// SetLevel lowers the node's own feature level, so that it stands for an earlier release in a
+// simulation.
+func (rs *Replicas) SetLevel(level wire.Level) {
+	rs.levels.Told[rs.cfg.Node] = level
+	rs.levelsChanged()
+}
+
 // SetMember passes on all that greetings have told the node. Call it after each greeting: a node
 // that joins starts its workers first, and only then learns with which release the cluster began.
 func (rs *Replicas) SetMember(id member.Identity, peers map[kv.NodeID]member.Peer) {
