@@ -14,7 +14,7 @@ import (
 type Sharer interface {
 	Accounts() *admission.Accounts
 	// CheckShares returns an error if the cluster can't keep shares yet.
-	CheckShares(ctx context.Context) error
+	CheckShares() error
 }
 
 // shareOf returns the share for which a user's calls count, and its name in messages.
@@ -87,7 +87,7 @@ func (k *Keeper) Account(ctx context.Context, c Credentials) *admission.Account 
 
 // WithShare returns a change that makes c, and then sets a user's share. A share grants nothing,
 // so the revision stays, and tokens stay valid.
-func (k *Keeper) WithShare(ctx context.Context, c Change, user string, s kv.Share) Change {
+func (k *Keeper) WithShare(c Change, user string, s kv.Share) Change {
 	return func(t Tables) (Tables, error) {
 		t, err := c(t)
 		if err != nil && !errors.Is(err, errUnchanged) {
@@ -106,7 +106,7 @@ func (k *Keeper) WithShare(ctx context.Context, c Change, user string, s kv.Shar
 				user)
 		}
 		if err = s.Check(); err == nil && k.policy.Sharer != nil {
-			err = k.policy.Sharer.CheckShares(ctx)
+			err = k.policy.Sharer.CheckShares()
 		}
 		u.Share = s
 		t.Users = replaced(t.Users, i, u)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
@@ -138,7 +139,8 @@ const (
 var (
 	errSilent       = kv.Because(kv.ErrTimeout, "it has not answered within %v", statusTimeout)
 	errNotConnected = errors.New("there is no connection")
-	errNoStatus     = errors.New("its version of Miruvor does not tell other nodes its status")
+	errNoStatus     = fmt.Errorf("it runs Miruvor before %s, which does not tell other nodes "+
+		"its status", feature.PeerStatus.Release())
 )
 
 // statuses are requests for the status of whole nodes, which no shard answers.

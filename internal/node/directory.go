@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -126,7 +127,7 @@ func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) 
 		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
 			c.Cluster.Members = []Member{{Name: c.Name}}
 		}
-		d.Desc.Format, d.Desc.Shape = max(d.Desc.Format, datadir.FormatNodes), c.Cluster.shape()
+		d.Desc.Format, d.Desc.Shape = max(d.Desc.Format, feature.MapChanges.Format()), c.Cluster.shape()
 	}
 	return d.WriteDescription()
 }

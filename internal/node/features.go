@@ -6,7 +6,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // Support returns which features the cluster may use. It sends no message, but visits all shards
@@ -24,13 +23,13 @@ func (n *Node) Support() feature.Support {
 }
 
 // peerFormats are the data formats that the node tells its peers.
-var peerFormats = wire.Formats{Min: member.Format, Max: datadir.FormatTenants}
+var peerFormats = wire.Formats{Min: member.Format, Max: uint32(feature.FormatMax())}
 
 // checkRelease refuses a node that could not apply the log of a cluster with this map.
 func checkRelease(m *placement.Map, hello *wire.Hello) error {
-	if m.System.LastTenant != 0 && hello.Formats.Max < datadir.FormatTenants {
+	if m.System.LastTenant != 0 && int(hello.Formats.Max) < feature.Tenants.Format() {
 		return kv.Invalid("the cluster has had tenants, which the version of Miruvor on %s does "+
-			"not support: upgrade it", hello.Node.Name)
+			"not support: upgrade it to %s or later", hello.Node.Name, feature.Tenants.Release())
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (h handler) Hello(hello *wire.Hello) error {
 	case errors.Is(err, lifecycle.ErrPeerRemoved):
 		return transport.ErrRemoved
 	case errors.Is(err, lifecycle.ErrNoPeer) && hello.Founding == "":
-		// An earlier release would stop at a refusal, even if it has the only data.
+		// Releases before 0.3.0 would stop at a refusal, even if it has the only data.
 		return transport.WrongAddress(hello, err)
 	case err != nil:
 		return err

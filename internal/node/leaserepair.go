@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -114,7 +115,7 @@ func (r *LeaseRepair) nextLease(
 		return 0, 0, err
 	}
 	if reply.Lease.Lease.Revision != 0 { // it has listed keys
-		return 0, 0, errors.New("its leader has an earlier version of Miruvor")
+		return 0, 0, feature.LeaseRepair.Missing()
 	}
 	return reply.Lease.Lease.ID, reply.Lease.GrantID, nil
 }
@@ -126,7 +127,7 @@ func (r *LeaseRepair) attach(shard kv.ShardID, id kv.LeaseID, grantID uint64) er
 		Op: wire.LeaseAttach, ID: id, Shard: shard, GrantID: grantID,
 	}})
 	if err == nil && reply.Lease.GrantID < grantID {
-		return errors.New("the leader of the system shard has an earlier version of Miruvor")
+		return feature.LeaseRepair.Missing()
 	}
 	return err
 }

@@ -191,7 +191,7 @@ func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
 func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
 	for _, a := range answers {
 		if errors.Is(a.Err, errNoStatus) {
-			return nil, true // an earlier version never tells
+			return nil, true // 0.1.0 never tells
 		}
 	}
 	return placement.Assess(m, placement.NewReports(answers)).Lacking(answers[0].Node)

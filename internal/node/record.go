@@ -19,7 +19,7 @@ func (s *store) Record(
 ) (kv.Record, error) {
 	r, err := s.record(ctx, &wire.RecordRequest{Name: name, Version: known})
 	if errors.Is(err, kv.ErrInvalid) {
-		// The leader's version of Miruvor has no records yet.
+		// The leader runs 0.1.0, which has no records.
 		return kv.Record{}, nil
 	}
 	return r, err

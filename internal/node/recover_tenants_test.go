@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -30,7 +31,7 @@ func grantAndPut(t *testing.T, s kv.Store) {
 func (c *testCluster) wantTenantsFormat(i int) {
 	c.t.Helper()
 	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
-	if err != nil || desc.Format != datadir.FormatTenants {
+	if err != nil || desc.Format != feature.Tenants.Format() {
 		c.t.Errorf("%+v, %v", desc, err)
 	}
 }

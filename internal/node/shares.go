@@ -2,9 +2,9 @@ package node
 
 import (
 	"context"
-	"errors"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// activeTopic tells a node the name of an active account. An empty name tells nothing.
+	// activeTopic tells a node the name of an active account. 0.3.0 also sends an empty one.
 	activeTopic = "active"
 	// announceInterval is the time from one such message to the next, at least.
 	announceInterval = 100 * time.Millisecond
@@ -45,16 +45,9 @@ func (n *Node) announceActivity() {
 	}
 }
 
-// CheckShares returns kv.ErrInvalid if a running node does not know shares. It would drop them
-// with its next change of the users.
-func (n *Node) CheckShares(ctx context.Context) error {
-	for _, a := range n.AskAll(ctx, activeTopic, nil) {
-		if errors.Is(a.Err, errNoTopic) {
-			return kv.Invalid("share: upgrade all nodes first; %s: %v", a.Name, a.Err)
-		}
-	}
-	return nil
-}
+// CheckShares returns kv.ErrNotReady unless all members are known to have shares. One that does not
+// would drop them with its next change of the users.
+func (n *Node) CheckShares() error { return n.Support().Check(feature.Shares) }
 
 // awaitTurn waits until it is the turn of a request's caller. The turn may be nil.
 func awaitTurn(

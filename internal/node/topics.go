@@ -2,15 +2,17 @@ package node
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
-var errNoTopic = errors.New("it is starting, or runs an earlier version of Miruvor")
+var errNoTopic = fmt.Errorf("it is starting, or runs an earlier version of Miruvor than %s",
+	feature.Topics.Release())
 
 // Answer implements meter.Cluster.
 func (s *statusRounds) Answer(topic string, f func(query []byte) []byte) {

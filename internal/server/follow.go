@@ -123,7 +123,7 @@ func (s *Server) followConfig(c *config.Resolved, t kv.Tenant, id kv.ShardID) fo
 	}
 }
 
-// The query of forwardedTopic is a revision and a tenant. Earlier releases send no tenant.
+// The query of forwardedTopic is a revision and a tenant.
 const forwardedTopic = "forwarded"
 
 func answerForwarded(query []byte, store *follow.Store, tenants *tenantStores) []byte {

@@ -55,7 +55,7 @@ func newLimitedUser(t *testing.T, share kv.Share) limitedUser {
 	users, ctx := s.clients.users, auth.AsNode(t.Context())
 	hash, err := users.HashPassword(ctx, "p")
 	l.must(err)
-	l.must(users.Change(ctx, users.WithShare(ctx, auth.All(
+	l.must(users.Change(ctx, users.WithShare(auth.All(
 		auth.AddUser("root", hash), auth.GrantRole("root", "root"),
 		auth.AddUser("ann", hash), auth.GrantRole("ann", "root"), auth.Enable(auth.NewTokenKey()),
 	), "ann", share)))

@@ -270,7 +270,7 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 	}
 	change := auth.All(changes...)
 	if j.Share != nil {
-		change = a.users.WithShare(r.Context(), change, name, *j.Share)
+		change = a.users.WithShare(change, name, *j.Share)
 	}
 	return a.changeUsers(w, r, change, showUser(name))
 }

@@ -20,8 +20,8 @@ var ErrBrokenOff = errors.New("the backup broke off")
 const backupSilenceMax = time.Minute
 
 // Backup passes to read the backup that a node writes: of the client's tenant as of a revision, 0
-// for now, and of all others if root has chosen none. It returns errors.ErrUnsupported from an
-// earlier release.
+// for now, and of all others if root has chosen none. It returns errors.ErrUnsupported from a
+// release before 0.3.0.
 func (c *Client) Backup(ctx context.Context, at kv.Revision, read func(io.Reader) error) error {
 	call := &call{
 		method: http.MethodGet, path: "/v1/backup",

@@ -117,7 +117,7 @@ func (c *Client) RevisionAt(ctx context.Context, at string) (m timeline.Moment, 
 // explainOld names the cause of a missing route.
 func explainOld(err error) error {
 	if errors.Is(err, errNoRoute) {
-		return kv.Because(err, "the node has an earlier version of Miruvor, which has no du, "+
+		return kv.Because(err, "the node runs Miruvor before 0.3.0, which has no du, "+
 			"history, undo and --at")
 	}
 	return err

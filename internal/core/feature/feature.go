@@ -28,6 +28,17 @@ func (f Feature) Release() string {
 	return releases[i].name
 }
 
+// Format returns the least format of a data directory that has used the feature, 0 for any.
+func (f Feature) Format() int { return table[f].format }
+
+// FormatMax returns the newest format of a data directory.
+func FormatMax() (format int) {
+	for f := range count {
+		format = max(format, f.Format())
+	}
+	return format
+}
+
 // Missing returns the kv.ErrInvalid for a node whose request or answer shows that it lacks the
 // feature.
 func (f Feature) Missing() error {
@@ -39,12 +50,16 @@ func (f Feature) Missing() error {
 type Scope uint8
 
 const (
-	// Replicas are the nodes that have a replica of any shard. It is for what only replicas read.
-	Replicas Scope = iota
+	// Server is the node that gets a request. Nothing is checked before: the answer shows whether it
+	// has the feature, and Missing says so.
+	Server Scope = iota
+	// Replicas are the nodes that have a replica of any shard now. Since 0.2.0 replicas move during
+	// an upgrade, so this is not enough for anything new that is stored.
+	Replicas
 	// Running adds the members that have told their level, and all founders until the map first
 	// changes. So a spare member that never starts holds nothing back.
 	Running
-	// Members are all members, also those that are down. It is for what any node could damage.
+	// Members are all members, also those that are down. It is for what is stored.
 	Members
 
 	scopes

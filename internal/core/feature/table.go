@@ -29,12 +29,18 @@ const (
 	InheritedLeases
 	CrowdedIdling
 	Batches
+	PeerStatus
+	LeasePages
+	LeaseRepair
 
 	Following
 	LongValues
 	Tenants
 	SystemPrimary
 	Shares
+	VersionLists
+	RevisionBumps
+	Topics
 
 	count
 )
@@ -51,6 +57,8 @@ type row struct {
 	refusal string
 	// barsDowngrade is true if earlier releases can't run the cluster after the first use.
 	barsDowngrade bool
+	// format, unless 0, is that of data directories from then on. Earlier releases refuse it.
+	format int
 }
 
 var table = [count]row{
@@ -64,7 +72,7 @@ var table = [count]row{
 	},
 	MapChanges: {
 		name: "changes of nodes and shards", level: 13, needs: Running,
-		refusal: "nodes can join and leave", barsDowngrade: true,
+		refusal: "nodes can join and leave", barsDowngrade: true, format: 3,
 	},
 	Splits: {
 		name: "splits", level: 15, needs: Running,
@@ -81,25 +89,31 @@ var table = [count]row{
 	InheritedLeases: {name: "leases that list future shards", level: 17, needs: Running},
 	CrowdedIdling:   {name: "idle shards with a silent follower", level: 17, needs: Replicas},
 	Batches: {
-		name: "batches of transactions over several shards", level: Level020, needs: Replicas,
+		name: "batches of transactions over several shards", level: Level020, needs: Members,
 		barsDowngrade: true,
 	},
+	PeerStatus:  {name: "the status for other nodes", level: Level020, needs: Server},
+	LeasePages:  {name: "long lists of a lease's keys", level: Level020, needs: Server},
+	LeaseRepair: {name: "the repair of leases after a recovery", level: Level020, needs: Server},
 
 	Following: {
 		name: "following and fencing", level: 20, needs: Running,
 		refusal: "a cluster can follow or be fenced", barsDowngrade: true,
 	},
 	LongValues: {
-		name: "writes of over 8 MiB", level: 20, needs: Replicas,
+		name: "writes of over 8 MiB", level: 20, needs: Members,
 		refusal: "more can be written", barsDowngrade: true,
 	},
 	Tenants: {
 		name: "tenants", level: Level030, needs: Members,
-		refusal: "the first tenant can be added", barsDowngrade: true,
+		refusal: "the first tenant can be added", barsDowngrade: true, format: 4,
 	},
-	SystemPrimary: {name: "batches without a common shard", level: Level030, needs: Replicas},
+	SystemPrimary: {name: "batches without a common shard", level: Level030, needs: Members},
 	Shares: {
 		name: "shares", level: Level030, needs: Members,
 		refusal: "shares can be set",
 	},
+	VersionLists:  {name: "du, history and undo", level: Level030, needs: Server},
+	RevisionBumps: {name: "raising the revision", level: Level030, needs: Server},
+	Topics:        {name: "top and the slow log", level: Level030, needs: Server},
 }

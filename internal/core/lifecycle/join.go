@@ -33,7 +33,7 @@ type Joined struct {
 	Cluster kv.ClusterID
 	Node    kv.NodeID
 	Map     *placement.Map
-	// Founding does not exist if the member runs an earlier release.
+	// Founding does not exist if the member runs a release before 0.3.0.
 	Founding member.Founding
 }
 

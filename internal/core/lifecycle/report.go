@@ -25,7 +25,7 @@ type Report struct {
 	Nodes []placement.Node
 	// Directories has the node's directory and those that it has met.
 	Directories map[kv.NodeID]kv.Incarnation
-	// HasLeader is Status.HasLeader, false for an earlier release.
+	// HasLeader is Status.HasLeader, false before 0.3.0.
 	HasLeader bool
 	// earlierRelease is true if the node runs a release without foundings.
 	earlierRelease bool
@@ -33,7 +33,7 @@ type Report struct {
 	address string
 }
 
-// reportBody follows a node's hello in its answer. Earlier releases send no Nodes.
+// reportBody follows a node's hello in its answer. Releases before 0.3.0 send no Nodes.
 type reportBody struct {
 	Map         json.RawMessage              `json:"map"`
 	Directories map[kv.NodeID]kv.Incarnation `json:"directories"`

@@ -40,7 +40,7 @@ const directoriesMax = 96
 // Exists reports whether f is a founding.
 func (f Founding) Exists() bool { return len(f.Directories) > 0 }
 
-// IsInferred reports whether an earlier release founded the cluster. That recorded no founding, so
+// IsInferred reports whether 0.1.0 or 0.2.0 founded the cluster. That recorded no founding, so
 // the directories are those that the nodes had met before their upgrade, and Founders is 0.
 func (f Founding) IsInferred() bool { return f.Time == 0 }
 

@@ -28,7 +28,7 @@ type Identity struct {
 	Level wire.Level `json:"kinds,omitempty"`
 	// FoundersLevel is what a peer has told a replacement: the Level of the founders.
 	FoundersLevel wire.Level `json:"founding,omitempty"`
-	// Founding does not exist until the node has entered a cluster, nor in earlier releases.
+	// Founding does not exist until the node has entered a cluster, nor before 0.3.0.
 	Founding Founding `json:"founded,omitzero"`
 	// FoundsAlone is true if a restore was told to ignore that the settings join a cluster.
 	FoundsAlone bool `json:"founds_alone,omitempty"`

@@ -31,7 +31,7 @@ func checkReports(reports []*Report, m *placement.Map) error {
 }
 
 // sameCluster reports whether two nodes belong to one cluster. It distinguishes clusters
-// with identical settings, unless an earlier release founded one of them.
+// with identical settings, unless 0.1.0 or 0.2.0 founded one of them.
 func sameCluster(a, b *member.Identity) bool {
 	return a.Cluster == b.Cluster &&
 		(a.Founding.IsInferred() || b.Founding.IsInferred() || a.Founding.Matches(b.Founding))

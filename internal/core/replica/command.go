@@ -36,7 +36,8 @@ import (
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
-// replica, because skipping an entry would let replicas diverge.
+// replica, because skipping an entry would let replicas diverge. So a new kind needs a row in
+// package feature.
 const (
 	kindEffects = 1
 	kindMark    = 2

@@ -162,7 +162,7 @@ type Response struct {
 	// Spent is the time that the request has taken at the sender, since the last notice.
 	Spent Stages
 	// NoticeOf makes this a notice about the unanswered request with that ID. It has only Spent.
-	// ID then names the worker and no request, so that earlier releases ignore it.
+	// ID then names the worker and no request, so that releases before 0.3.0 ignore it.
 	NoticeOf uint64
 	// Leader is set with CodeNotLeader: the leader, as far as the sender knows.
 	Leader     kv.NodeID

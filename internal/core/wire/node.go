@@ -84,7 +84,7 @@ type Hello struct {
 	// HeartbeatsApart, in a reply, means that the sender accepts ForHeartbeats connections.
 	HeartbeatsApart bool
 	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet, or
-	// runs an earlier release.
+	// runs a release before 0.3.0.
 	Founding string
 }
 

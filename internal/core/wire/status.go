@@ -3,7 +3,7 @@ package wire
 // StatusRequest asks a node, not a shard, about itself.
 type StatusRequest struct {
 	// Topic is what to tell, and Query its parameters. The empty topic is the node's status, with
-	// which earlier releases answer any topic.
+	// which 0.2.0 answers any topic.
 	Topic string
 	Query []byte
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -42,8 +43,8 @@ const leaseAnswersMax = 8
 func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.LeaseResponse) {
 	c, ask, keys := sc.call, *sc.Request.Lease, resp.Lease.Keys
 	if len(keys) > 0 && bytes.Compare(keys[0], ask.From) < 0 {
-		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge, "lease %d has more keys than a node "+
-			"with an earlier version of Miruvor can list", int64(ask.ID))})
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge, "lease %d has too many keys: %v",
+			int64(ask.ID), feature.LeasePages.Missing())})
 		return
 	}
 	for _, key := range keys {

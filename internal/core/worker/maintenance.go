@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -22,8 +23,7 @@ func FollowShard(m *placement.Map, req *wire.Follow) kv.ShardID {
 	return m.Oracle()
 }
 
-// bumpDone answers a call with the current revision. A leader with an earlier version of Miruvor
-// ignores the bump.
+// bumpDone answers a call with the current revision. A leader before 0.3.0 ignores the bump.
 func (cs *calls) bumpDone(c *call, resp *wire.Response) {
 	current := resp.Txn
 	if resp.Oracle != nil {
@@ -31,7 +31,7 @@ func (cs *calls) bumpDone(c *call, resp *wire.Response) {
 	}
 	if current == nil || current.Revision < c.req.BumpTo {
 		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout, "the revision was not bumped; try "+
-			"again, and upgrade nodes that have an earlier version of Miruvor")})
+			"again, and upgrade nodes that run Miruvor before %s", feature.RevisionBumps.Release())})
 		return
 	}
 	cs.finish(c, Reply{Txn: current})
@@ -49,8 +49,8 @@ func (cs *calls) alarmDone(now wire.Instant, c *call, resp *wire.Alarms) {
 	cs.finish(c, Reply{Alarms: resp})
 }
 
-// mapReplaced answers a call with the cluster's map, which may be new. A leader with an
-// earlier version of Miruvor answers with its old map.
+// mapReplaced answers a call with the cluster's map, which may be new. A leader of 0.1.0
+// answers with its old map.
 func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) {
 	if resp == nil {
 		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without a map", kv.ErrUncertain)})
@@ -63,8 +63,7 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 	m, err := placement.DecodeMap(resp.Data)
 	if err == nil && c.req.Map.Once() && !bytes.Equal(resp.Data, c.req.Map.Next) &&
 		!isAsProposed(&m, c.req.Map.Next) {
-		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +
-			"join or leave, and no shards change")
+		err = feature.MapChanges.Missing()
 	}
 	if err != nil {
 		cs.finish(c, Reply{Err: err})

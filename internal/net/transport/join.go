@@ -24,7 +24,7 @@ type Joined struct {
 	Map json.RawMessage `json:"map"`
 	// Founding is wire.Hello.Founding.
 	Founding []byte `json:"founded,omitempty"`
-	// Awaited tells a node of an earlier release that it is a founder that has never had a vote.
+	// Awaited tells a node before 0.3.0 that it is a founder that has never had a vote.
 	Awaited bool `json:"founding,omitempty"`
 	// New is true if this request assigned the node's ID, so it can't have had an earlier
 	// data directory.

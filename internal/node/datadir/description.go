@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
@@ -22,16 +23,10 @@ import (
 // descriptionBytesMax is far more than a description takes.
 const descriptionBytesMax = 1 << 20
 
-// A directory has the format member.Format if its engine is Pebble, else FormatEngine:
-// programs that support only Pebble refuse it instead of creating a new engine there.
-// Once a node has joined or left the cluster, it is FormatNodes: earlier versions would
-// take the members from the configuration. Once it has had a tenant, it is FormatTenants.
-const (
-	FormatEngine  = member.Format + 1
-	FormatNodes   = FormatEngine + 1
-	FormatTenants = FormatNodes + 1
-	formatMax     = FormatTenants
-)
+// FormatEngine is the format of a new directory whose engine is not Pebble: programs that support
+// only Pebble refuse it instead of creating a new engine there. Others begin with member.Format.
+// The use of a feature may raise it: see feature.Feature.Format.
+const FormatEngine = member.Format + 1
 
 // Description is the content of node.json: enough to refuse a directory before anything
 // in it is changed.
@@ -93,9 +88,9 @@ func (d *Description) CheckEngine(dir string) error {
 // CheckReadable refuses a directory of a newer version, or of an unfinished restore.
 func (d *Description) CheckReadable(dir string) error {
 	switch {
-	case d.Format > formatMax:
+	case d.Format > feature.FormatMax():
 		return kv.Invalid("data: %s has format %d, this version understands up to %d; "+
-			"it was written by a newer version", dir, d.Format, formatMax)
+			"it was written by a newer version", dir, d.Format, feature.FormatMax())
 	case !d.Restored.IsFinished():
 		return kv.Invalid("data: the restore of a backup into %s was not finished; "+
 			"restore it again, or remove the directory", dir)
@@ -136,7 +131,7 @@ func decodeDescription(data []byte) (*Description, error) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		return nil, err
 	}
-	if d.Format > formatMax {
+	if d.Format > feature.FormatMax() {
 		return &d, nil // of a newer version, which knows how to check it
 	}
 	if again, err := d.Encode(d.Sum != ""); err != nil || !bytes.Equal(again, data) {
@@ -194,20 +189,20 @@ func (d *Dir) FollowMap(self kv.NodeID) error {
 	if d.Desc.Node != 0 {
 		return nil
 	}
-	d.Desc.Format, d.Desc.Node = max(FormatNodes, d.Desc.Format), self
+	d.Desc.Format, d.Desc.Node = max(feature.MapChanges.Format(), d.Desc.Format), self
 	return d.WriteDescription()
 }
 
-// AllowTenants durably raises the format, so that earlier versions refuse the directory. Call it
-// before anything of a tenant is stored.
+// AllowTenants durably raises the format, so that releases before 0.3.0 refuse the directory.
+// Call it before anything of a tenant is stored.
 func (d *Dir) AllowTenants() error {
 	d.describing.Lock()
 	defer d.describing.Unlock()
 	before := d.Desc.Format
-	if before >= FormatTenants {
+	if before >= feature.Tenants.Format() {
 		return nil
 	}
-	d.Desc.Format = FormatTenants
+	d.Desc.Format = feature.Tenants.Format()
 	err := d.WriteDescription()
 	if err != nil {
 		d.Desc.Format = before

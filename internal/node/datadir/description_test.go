@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/storage"
 )
@@ -37,7 +38,7 @@ func TestDescriptionDamage(t *testing.T) {
 		}
 		for _, bad := range damaged {
 			d, err := decodeDescription(bad)
-			if err == nil && d.Format <= formatMax {
+			if err == nil && d.Format <= feature.FormatMax() {
 				t.Errorf("accepted %q", bad)
 			}
 		}
@@ -61,13 +62,13 @@ func TestDescriptionWithoutSum(t *testing.T) {
 // version would write exactly the same bytes.
 func FuzzDescription(f *testing.F) {
 	whole, err := Description{
-		Format: formatMax, Cluster: 9, Name: "n1", Shape: "1 shard", Restored: &Restored{},
+		Format: feature.FormatMax(), Cluster: 9, Name: "n1", Shape: "1 shard", Restored: &Restored{},
 	}.Encode(true)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(whole)
-	former, err := Description{Format: formatMax, Name: "n1"}.Encode(false)
+	former, err := Description{Format: feature.FormatMax(), Name: "n1"}.Encode(false)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -75,7 +76,7 @@ func FuzzDescription(f *testing.F) {
 	f.Add([]byte(`{"format":99}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d, err := decodeDescription(data)
-		if err != nil || d.Format > formatMax {
+		if err != nil || d.Format > feature.FormatMax() {
 			return
 		}
 		if again, err := d.Encode(d.Sum != ""); err != nil || string(again) != string(data) {
@@ -85,7 +86,7 @@ func FuzzDescription(f *testing.F) {
 		for i := range changed {
 			changed[i] ^= 1
 			if d, err := decodeDescription(changed); err == nil && d.Sum != "" &&
-				d.Format <= formatMax {
+				d.Format <= feature.FormatMax() {
 				t.Fatalf("%s is taken, a bit off %s", changed, data)
 			}
 			changed[i] ^= 1

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/recovery"
@@ -40,7 +41,7 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 		if err != nil {
 			return err
 		}
-		d.Desc.Format = max(d.Desc.Format, datadir.FormatNodes)
+		d.Desc.Format = max(d.Desc.Format, feature.MapChanges.Format())
 		d.Desc.Node, d.Desc.Restored = found.id.Node, nil
 		d.Desc.Cluster, d.Desc.Recovering = d.Desc.Recovering, 0
 		found.Cluster = d.Desc.Cluster

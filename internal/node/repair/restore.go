@@ -157,7 +157,7 @@ func (r *restorer) description() datadir.Description {
 	d := r.to.Dir.Desc
 	d.Cluster = r.result.Cluster
 	if len(r.tenants) > 0 {
-		d.Format = datadir.FormatTenants
+		d.Format = feature.Tenants.Format()
 	}
 	d.Restored = &datadir.Restored{
 		Token: r.result.Token, Checksum: hex.EncodeToString(r.result.Checksum[:]),
