@@ -15,12 +15,12 @@ import (
 )
 
 // In testdata/upgrade are directories of killed nodes, by the commit that wrote them.
-// 26596b8 is the first release. In 09306c7 the engine had a log of its own
+// 26596b8 is release 0.1.0. In 09306c7 the engine had a log of its own
 // (docs/decisions/0013), node.json had no checksum, and one shard asked an oracle for
 // revisions (0014). All nodes, n1 with one shard and with three split at h and p, were
 // given the same, over HTTP: `ready` put, key0 to key4 in turn put twelve times, `zebra`
 // put, key3 deleted at revision 16, `mortal` put on a lease, compacted at 5, and key1 put
-// at revision 18.
+// at revision 18. 0636f3cd is release 0.3.0. Its nodes then got a tenant, with a key1 of its own.
 const (
 	upgradeLast = kv.Revision(18)
 	upgradeHeld = "key0=value10@12 key1=last@18 key2=value12@14 key4=value9@11 mortal=yes@17 " +
@@ -30,7 +30,7 @@ const (
 )
 
 func TestOpensOldDirectories(t *testing.T) {
-	for _, commit := range []string{"09306c7", "26596b8"} {
+	for _, commit := range []string{"09306c7", "26596b8", "0636f3cd"} {
 		t.Run(commit, func(t *testing.T) {
 			openOldDirectories(t, filepath.Join("testdata", "upgrade", commit))
 		})
@@ -50,6 +50,9 @@ func openOldDirectories(t *testing.T, archives string) {
 				c.awaitReady(0)
 				c.wantHeld(0, held)
 				c.wantHeld(15, upgradeHeldAt15)
+				if filepath.Base(archives) == "0636f3cd" {
+					c.wantOldTenant()
+				}
 				_, err := c.nodes[0].Range(t.Context(), kv.RangeRequest{Revision: 4})
 				if !errors.Is(err, kv.ErrCompacted) {
 					t.Errorf("below the compaction: %v", err)
@@ -63,6 +66,18 @@ func openOldDirectories(t *testing.T, archives string) {
 				c.checkStopped()
 			}
 		})
+	}
+}
+
+func (c *testCluster) wantOldTenant() {
+	c.t.Helper()
+	tenant, err := c.nodes[0].Tenant(c.t.Context(), kv.FirstTenant)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	resp, err := tenant.Range(c.t.Context(), kv.RangeRequest{})
+	if err != nil || len(resp.KVs) != 1 || string(resp.KVs[0].Value) != "own" {
+		c.t.Errorf("the tenant has %v, %v", resp.KVs, err)
 	}
 }
 

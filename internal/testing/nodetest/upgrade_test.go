@@ -95,11 +95,15 @@ func TestUpgradeUnderFaults(t *testing.T) {
 
 // restartAs restarts a node with a program, "" for this one, and lets clients use it.
 func (r *robust) restartAs(node int, program string) {
-	r.c.terminate(node)
-	r.c.processes[node].program = program
-	r.c.start(node)
-	r.c.awaitReady(0, 1, 2)
+	r.c.restartAs(node, program)
 	r.wait(time.Second)
+}
+
+func (c *cluster) restartAs(node int, program string) {
+	c.terminate(node)
+	c.processes[node].program = program
+	c.start(node)
+	c.awaitReady(0, 1, 2)
 }
 
 // grow splits one of so many shards, and adds a node.

@@ -1,0 +1,144 @@
+package nodetest
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const rootPassword = "secret"
+
+// TestUpgradeWithTenantsAndFollower upgrades a cluster with tenants, and a cluster that follows one
+// of them. After each restart every tenant takes a write, and the follower gets its own. In the end
+// the follower is promoted.
+func TestUpgradeWithTenantsAndFollower(t *testing.T) {
+	if *upgradeFrom == "26596b8" || *upgradeFrom == "9c5eeddf" {
+		t.Skip("tenants and following came with 0.3.0")
+	}
+	old := buildRelease(t, *upgradeFrom)
+	u := &tenantUpgrade{t: t, primary: startClusterOf(t, old), written: map[string]int{}}
+	u.primary.enableAuth()
+	u.addTenant("shop")
+	u.follower = planCluster(t, old)
+	for _, p := range u.follower.processes {
+		p.args = append(p.args, "--follow", u.primary.endpoints())
+		p.env = append(p.env, "MIRUVOR_FOLLOW_USER=shop:shop")
+	}
+	u.follower.startAll()
+	u.writeAndCompare()
+
+	for i := range 3 {
+		u.restartAs(i, "")
+		u.addTenant(fmt.Sprint("new", i))
+	}
+	// The map has recorded the new feature level by now, which must not bar the way back.
+	u.restartAs(0, old)
+	u.restartAs(0, "")
+
+	u.follower.command("promote")
+	u.put(u.follower, "", "promoted")
+	u.follower.check()
+	u.primary.check()
+}
+
+// tenantUpgrade is a cluster with tenants, and the follower of its tenant shop.
+type tenantUpgrade struct {
+	t                 *testing.T
+	primary, follower *cluster
+	// written has the number of keys of each tenant.
+	written map[string]int
+}
+
+// addTenant adds a tenant whose name is also that of its user, and the password.
+func (u *tenantUpgrade) addTenant(name string) {
+	const asRoot = "--user=root:" + rootPassword
+	u.primary.command("user", "add", name+":"+name, asRoot)
+	u.primary.command("tenant", "create", name, "--for", name, asRoot)
+	u.written[name] = 0
+}
+
+// restartAs restarts a node of each cluster with a program, "" for this one.
+func (u *tenantUpgrade) restartAs(node int, program string) {
+	for _, c := range []*cluster{u.follower, u.primary} {
+		c.restartAs(node, program)
+		u.writeAndCompare()
+	}
+}
+
+func (u *tenantUpgrade) writeAndCompare() {
+	for tenant, count := range u.written {
+		u.put(u.primary, tenant, fmt.Sprint(tenant, "/", count))
+		u.written[tenant]++
+		if got := u.list(u.primary, tenant); len(got) != count+1 {
+			u.t.Fatalf("%s has %v, want %d keys", tenant, got, count+1)
+		}
+	}
+	await(u.t, "the follower", func(context.Context) error {
+		got, want := u.list(u.follower, ""), u.list(u.primary, "shop")
+		if !reflect.DeepEqual(got, want) {
+			return fmt.Errorf("it has %v, want %v", got, want)
+		}
+		return nil
+	})
+}
+
+func (u *tenantUpgrade) put(c *cluster, tenant, key string) {
+	await(u.t, "a put of "+key, func(ctx context.Context) error {
+		_, err := kv.Put(httpclient.InTenant(ctx, tenant), c.client,
+			kv.PutRequest{Key: []byte(key), Value: []byte(tenant)})
+		return err
+	})
+}
+
+func (u *tenantUpgrade) list(c *cluster, tenant string) []kv.KeyValue {
+	var resp kv.RangeResponse
+	await(u.t, "a list", func(ctx context.Context) (err error) {
+		resp, err = c.client.Range(httpclient.InTenant(ctx, tenant), kv.RangeRequest{})
+		return err
+	})
+	return resp.KVs
+}
+
+// enableAuth adds root, as whom the cluster's clients sign in from then on.
+func (c *cluster) enableAuth() {
+	c.command("user", "add", "root:"+rootPassword, "--role", "root")
+	c.command("auth", "enable")
+	for _, p := range c.processes {
+		client, err := httpclient.New(httpclient.Options{
+			Endpoints: []string{p.endpoint}, User: "root", Password: rootPassword,
+		})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		c.t.Cleanup(client.Close)
+		p.client = client
+	}
+	c.client = c.processes[0].client
+}
+
+// command runs a command of this program against the cluster.
+func (c *cluster) command(args ...string) {
+	c.t.Helper()
+	p := newProcess(process{args: append(args, "--endpoints", c.endpoints())})
+	cmd, err := p.Command()
+	if err == nil {
+		err = cmd.Run()
+	}
+	if err != nil {
+		c.t.Fatalf("%v: %v\n%s", args, err, p.output)
+	}
+}
+
+// endpoints returns the client addresses as flags take them.
+func (c *cluster) endpoints() string {
+	var list []string
+	for _, p := range c.processes {
+		list = append(list, p.endpoint)
+	}
+	return strings.Join(list, ",")
+}
