@@ -127,7 +127,8 @@ func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) 
 		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
 			c.Cluster.Members = []Member{{Name: c.Name}}
 		}
-		d.Desc.Format, d.Desc.Shape = max(d.Desc.Format, feature.MapChanges.Format()), c.Cluster.shape()
+		d.Desc.Format = max(d.Desc.Format, feature.MapChanges.Format())
+		d.Desc.Shape = c.Cluster.shape()
 	}
 	return d.WriteDescription()
 }

@@ -50,8 +50,8 @@ func (f Feature) Missing() error {
 type Scope uint8
 
 const (
-	// Server is the node that gets a request. Nothing is checked before: the answer shows whether it
-	// has the feature, and Missing says so.
+	// Server is the node that gets a request. Nothing is checked before: the answer shows whether
+	// it has the feature, and Missing says so.
 	Server Scope = iota
 	// Replicas are the nodes that have a replica of any shard now. Since 0.2.0 replicas move during
 	// an upgrade, so this is not enough for anything new that is stored.

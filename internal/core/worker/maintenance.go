@@ -31,7 +31,8 @@ func (cs *calls) bumpDone(c *call, resp *wire.Response) {
 	}
 	if current == nil || current.Revision < c.req.BumpTo {
 		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout, "the revision was not bumped; try "+
-			"again, and upgrade nodes that run Miruvor before %s", feature.RevisionBumps.Release())})
+			"again, and upgrade nodes that run Miruvor before %s",
+			feature.RevisionBumps.Release())})
 		return
 	}
 	cs.finish(c, Reply{Txn: current})

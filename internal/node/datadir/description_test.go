@@ -62,7 +62,8 @@ func TestDescriptionWithoutSum(t *testing.T) {
 // version would write exactly the same bytes.
 func FuzzDescription(f *testing.F) {
 	whole, err := Description{
-		Format: feature.FormatMax(), Cluster: 9, Name: "n1", Shape: "1 shard", Restored: &Restored{},
+		Format:  feature.FormatMax(),
+		Cluster: 9, Name: "n1", Shape: "1 shard", Restored: &Restored{},
 	}.Encode(true)
 	if err != nil {
 		f.Fatal(err)

@@ -26,7 +26,7 @@ func TestUpgradeWithTenantsAndFollower(t *testing.T) {
 	u.addTenant("shop")
 	u.follower = planCluster(t, old)
 	for _, p := range u.follower.processes {
-		p.args = append(p.args, "--follow", u.primary.endpoints())
+		p.args = append(p.args, "--follow", strings.Join(u.primary.endpoints(), ","))
 		p.env = append(p.env, "MIRUVOR_FOLLOW_USER=shop:shop")
 	}
 	u.follower.startAll()
@@ -40,7 +40,7 @@ func TestUpgradeWithTenantsAndFollower(t *testing.T) {
 	u.restartAs(0, old)
 	u.restartAs(0, "")
 
-	u.follower.command("promote")
+	u.follower.mustCommand("promote")
 	u.put(u.follower, "", "promoted")
 	u.follower.check()
 	u.primary.check()
@@ -57,8 +57,8 @@ type tenantUpgrade struct {
 // addTenant adds a tenant whose name is also that of its user, and the password.
 func (u *tenantUpgrade) addTenant(name string) {
 	const asRoot = "--user=root:" + rootPassword
-	u.primary.command("user", "add", name+":"+name, asRoot)
-	u.primary.command("tenant", "create", name, "--for", name, asRoot)
+	u.primary.mustCommand("user", "add", name+":"+name, asRoot)
+	u.primary.mustCommand("tenant", "create", name, "--for", name, asRoot)
 	u.written[name] = 0
 }
 
@@ -106,8 +106,8 @@ func (u *tenantUpgrade) list(c *cluster, tenant string) []kv.KeyValue {
 
 // enableAuth adds root, as whom the cluster's clients sign in from then on.
 func (c *cluster) enableAuth() {
-	c.command("user", "add", "root:"+rootPassword, "--role", "root")
-	c.command("auth", "enable")
+	c.mustCommand("user", "add", "root:"+rootPassword, "--role", "root")
+	c.mustCommand("auth", "enable")
 	for _, p := range c.processes {
 		client, err := httpclient.New(httpclient.Options{
 			Endpoints: []string{p.endpoint}, User: "root", Password: rootPassword,
@@ -121,24 +121,10 @@ func (c *cluster) enableAuth() {
 	c.client = c.processes[0].client
 }
 
-// command runs a command of this program against the cluster.
-func (c *cluster) command(args ...string) {
+// mustCommand runs a client command that has to succeed.
+func (c *cluster) mustCommand(args ...string) {
 	c.t.Helper()
-	p := newProcess(process{args: append(args, "--endpoints", c.endpoints())})
-	cmd, err := p.Command()
-	if err == nil {
-		err = cmd.Run()
+	if out, err := c.command(args...); err != nil {
+		c.t.Fatalf("%v: %v\n%s", args, err, out)
 	}
-	if err != nil {
-		c.t.Fatalf("%v: %v\n%s", args, err, p.output)
-	}
-}
-
-// endpoints returns the client addresses as flags take them.
-func (c *cluster) endpoints() string {
-	var list []string
-	for _, p := range c.processes {
-		list = append(list, p.endpoint)
-	}
-	return strings.Join(list, ",")
 }
