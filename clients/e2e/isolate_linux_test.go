@@ -14,6 +14,9 @@ import (
 // initName is this program's name when it is the first process of new namespaces.
 const initName = "isolate"
 
+// memoryDirEnv names a directory that gets a file system in memory, inside the namespaces.
+const memoryDirEnv = "ISOLATE_MEMORY_DIR"
+
 func TestMain(m *testing.M) {
 	if os.Args[0] == initName {
 		fmt.Fprintln(os.Stderr, enter(os.Args[1:]))
@@ -42,6 +45,11 @@ func isolated(ctx context.Context, args ...string) *exec.Cmd {
 func enter(args []string) error {
 	if err := unix.Mount("proc", "/proc", "proc", 0, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
+	}
+	if dir := os.Getenv(memoryDirEnv); dir != "" {
+		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
+			return fmt.Errorf("mount %s: %w", dir, err)
+		}
 	}
 	if err := raiseLoopback(); err != nil {
 		return fmt.Errorf("loopback: %w", err)

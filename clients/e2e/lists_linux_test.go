@@ -94,3 +94,8 @@ var alone = []string{
 	"e2e.TestWatchDelayForManualProgressNotification",
 	"e2e.TestWatchDelayForPeriodicProgressNotification",
 }
+
+// inMemory are the tests whose files are kept off the disk. This one checks that long reads don't
+// starve a watch, but its limit of 150 ms includes a put's sync, which on a shared disk may take
+// longer.
+var inMemory = []string{"e2e.TestWatchDelayForEvent"}

@@ -53,7 +53,8 @@ func checkLists(t *testing.T, names []string) {
 	if count := len(exceptions.tests()); count > exceptionsMax {
 		t.Errorf("there are %d exceptions, the limit is %d", count, exceptionsMax)
 	}
-	listed := slices.Concat(exceptions.tests(), internals.tests(), unrunnable.tests(), alone)
+	listed := slices.Concat(exceptions.tests(), internals.tests(), unrunnable.tests(), alone,
+		inMemory)
 	for _, name := range listed {
 		if !slices.Contains(names, name) {
 			t.Errorf("%s is listed, but etcd has no such test", name)
@@ -112,6 +113,9 @@ func (s suite) run(t *testing.T, name string) {
 		cmd.Dir = shortTempDir(t, s.dir)
 		// EXPECT_DEBUG prints the servers' logs.
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + cmd.Dir, "EXPECT_DEBUG=1"}
+		if slices.Contains(inMemory, name) {
+			cmd.Env = append(cmd.Env, memoryDirEnv+"="+cmd.Dir)
+		}
 		if testing.Short() {
 			cmd.Env = append(cmd.Env, "E2E_TEST_MINIMAL=true")
 		}
