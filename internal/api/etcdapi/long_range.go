@@ -27,12 +27,16 @@ type longRanges struct {
 	held map[*admission.Account]int64
 }
 
-// longRange is a response that waits for memory.
+// longRange is a response that has memory, or waits for it.
 type longRange struct {
 	bytes   int64
 	account *admission.Account
 	// admitted is closed once the memory is reserved.
 	admitted chan struct{}
+}
+
+func newLongRange(ctx context.Context, size responseSize) *longRange {
+	return &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
 }
 
 // responseSize is the size of a response: its number of keys, and the bytes of its
@@ -47,6 +51,11 @@ const (
 	longRangeWaitMax = 30 * time.Second
 )
 
+func (s *responseSize) add(pairs []kv.KeyValue) {
+	s.keys += int64(len(pairs))
+	s.bytes += int64(keyValuesSize(pairs))
+}
+
 // memory estimates the peak memory of a response: during encoding, keys and values exist twice.
 func (s responseSize) memory() int64 {
 	return 2*s.bytes + s.keys*(keyValueBytes+pairBytesMax)
@@ -57,25 +66,34 @@ func (l *longRanges) fits(s responseSize) bool {
 	return s.bytes <= responseBytesMax && (l.bytesMax == 0 || s.memory() <= l.bytesMax)
 }
 
-// tryReserve reserves memory for a response until ctx ends, if there is enough and no
-// other response waits.
-func (l *longRanges) tryReserve(ctx context.Context, size responseSize) bool {
+// tryReserve reserves memory for a response until ctx ends. It returns nil unless there is enough
+// and no other response waits.
+func (l *longRanges) tryReserve(ctx context.Context, size responseSize) *longRange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
-	if l.bytesMax > 0 && (len(l.waiting) > 0 || !l.hasRoom(w)) {
-		return false
+	w := newLongRange(ctx, size)
+	if !l.fits(size) || l.blocks(w) {
+		return nil
 	}
 	l.add(w.account, w.bytes)
-	context.AfterFunc(ctx, func() { l.release(w) })
-	return true
+	context.AfterFunc(ctx, func() { l.shrink(w, responseSize{}) })
+	return w
 }
+
+// mustWait reports whether reserve would wait now.
+func (l *longRanges) mustWait(ctx context.Context, size responseSize) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.blocks(newLongRange(ctx, size))
+}
+
+func (l *longRanges) blocks(w *longRange) bool { return len(l.waiting) > 0 || !l.hasRoom(w) }
 
 // reserve waits until there is memory for a response that fits. It returns the error of
 // ctx, or kv.ErrTooManyRequests.
-func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
+func (l *longRanges) reserve(ctx context.Context, size responseSize) (*longRange, error) {
 	defer meter.From(ctx).AddWait(time.Now())
-	w := &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
+	w := newLongRange(ctx, size)
 	w.admitted = make(chan struct{})
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
@@ -97,10 +115,10 @@ func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
 	if i := slices.Index(l.waiting, w); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		l.admit() // those behind it may need less
-		return err
+		return nil, err
 	}
-	context.AfterFunc(ctx, func() { l.release(w) })
-	return nil
+	context.AfterFunc(ctx, func() { l.shrink(w, responseSize{}) })
+	return w, nil
 }
 
 // admit reserves memory for the callers that hold least, and among these for the response that has
@@ -123,7 +141,7 @@ func (l *longRanges) admit() {
 // as it holds already.
 func (l *longRanges) hasRoom(w *longRange) bool {
 	free := l.bytesMax - l.bytes - w.bytes
-	return free >= l.held[w.account] || free >= 0 && !w.account.Competes()
+	return l.bytesMax == 0 || free >= l.held[w.account] || free >= 0 && !w.account.Competes()
 }
 
 func (l *longRanges) add(a *admission.Account, bytes int64) {
@@ -133,9 +151,12 @@ func (l *longRanges) add(a *admission.Account, bytes int64) {
 	}
 }
 
-func (l *longRanges) release(w *longRange) {
+// shrink releases what w has reserved beyond a size.
+func (l *longRanges) shrink(w *longRange, size responseSize) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.add(w.account, -w.bytes)
+	excess := max(w.bytes-size.memory(), 0)
+	w.bytes -= excess
+	l.add(w.account, -excess)
 	l.admit()
 }

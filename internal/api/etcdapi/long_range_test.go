@@ -73,7 +73,8 @@ func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 		long := &newLimiters(t.Context(), time.Second, 1000).long
 		reserve := func(name string) error {
 			ctx := admission.WithAccount(t.Context(), accounts.Of(name))
-			return long.reserve(ctx, responseSize{bytes: 100})
+			_, err := long.reserve(ctx, responseSize{bytes: 100})
+			return err
 		}
 		for range 10 {
 			go func() { _ = reserve("loud") }()
@@ -83,4 +84,32 @@ func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
+}
+
+// TestEstimateRefusesNothing: a range of 11 KB begins with a long value, and looks like 1 MB. It is
+// served at once, and holds only the memory that it needs.
+func TestEstimateRefusesNothing(t *testing.T) {
+	for name, c := range map[string]struct{ memory, othersBytes int64 }{
+		"the estimate fits":            {memory: 3 << 20},
+		"it exceeds the memory":        {memory: 1 << 20},
+		"it exceeds what others leave": {memory: 3 << 20, othersBytes: 1 << 20},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store, value := &compactingStore{Store: kvfake.New()}, make([]byte, 10_000)
+			for i := range 100 {
+				put := kv.PutRequest{Key: fmt.Append(nil, "a", i), Value: value}
+				if _, err := kv.Put(t.Context(), store, put); err != nil {
+					t.Fatal(err)
+				}
+				value = nil
+			}
+			api := New(Options{Store: store, Maintainer: store, LongRangeBytes: c.memory})
+			others := api.limiters.long.tryReserve(t.Context(), responseSize{bytes: c.othersBytes})
+			resp, err := api.readAll(t.Context(), &kv.RangeRequest{})
+			held := api.limiters.long.bytes - others.bytes
+			if err != nil || len(resp.KVs) != 100 || held > 100_000 {
+				t.Errorf("%s: %d keys in %d bytes, %v", name, len(resp.KVs), held, err)
+			}
+		})
+	}
 }

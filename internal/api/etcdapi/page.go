@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 
@@ -55,32 +56,40 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 	if err != nil || !hasMorePages(&req, &resp) {
 		return resp, err
 	}
-	all, err := a.estimate(ctx, &req, &resp)
-	if err == nil && !a.limiters.long.fits(all) {
-		err = a.tooLong(all)
-	}
+	long := &a.limiters.long
+	size, err := a.estimate(ctx, &req, &resp)
 	if err != nil {
 		return resp, err
 	}
-	if !a.limiters.long.tryReserve(ctx, all) {
+	reserved := long.tryReserve(ctx, size)
+	if reserved == nil {
+		first := resp
 		resp = kv.RangeResponse{} // others need the memory
-		if err = a.limiters.long.reserve(ctx, all); err == nil {
-			resp, err = a.store.Range(kv.WithContinuation(ctx), req)
+		if size, err = a.verify(ctx, req, first, size); err != nil {
+			return resp, err
 		}
-		if err != nil || !hasMorePages(&req, &resp) {
+		if reserved, err = long.reserve(ctx, size); err != nil {
+			return resp, err
+		}
+		if resp, err = a.store.Range(kv.WithContinuation(ctx), req); err != nil {
+			long.shrink(reserved, responseSize{})
 			return resp, err
 		}
 	}
-	resp.KVs = slices.Grow(resp.KVs, int(max(all.keys-int64(len(resp.KVs)), 0)))
-	resp, err = a.readRest(kv.WithContinuation(ctx), req, resp)
-	if err == nil && a.limiters.long.bytesMax > 0 {
+	resp.KVs = slices.Grow(resp.KVs, int(max(size.keys-int64(len(resp.KVs)), 0)))
+	read, err := a.readRest(ctx, req, &resp)
+	if err != nil {
+		long.shrink(reserved, responseSize{}) // the next attempt reserves its own
+		return resp, err
+	}
+	long.shrink(reserved, read)
+	if long.bytesMax > 0 {
 		// Don't charge the reserved memory to the port as well, or one slow client would
 		// block all reads. Do charge the excess: later pages may have much larger values
 		// than the first.
-		unreserved := max(keyValuesSize(resp.KVs)-int(all.bytes), 0)
-		grpcserver.LimitCharge(ctx, pageBytesMax+unreserved)
+		grpcserver.LimitCharge(ctx, pageBytesMax+int(max(read.bytes-size.bytes, 0)))
 	}
-	return resp, err
+	return resp, nil
 }
 
 // hasMorePages reports whether the requested range continues after a page.
@@ -113,39 +122,70 @@ func (a *API) estimate(
 	return responseSize{keys: keys, bytes: bytes}, nil
 }
 
-// readRest reads the pages that follow the first one.
-func (a *API) readRest(
-	ctx context.Context, req kv.RangeRequest, resp kv.RangeResponse,
-) (kv.RangeResponse, error) {
-	req.WantCount = false
-	if req.Revision == 0 {
-		req.Revision = resp.Revision
-	}
-	limit, size := req.Limit, responseSize{bytes: int64(keyValuesSize(resp.KVs))}
-	for resp.More && (limit == 0 || len(resp.KVs) < limit) {
-		if limit > 0 {
-			req.Limit = limit - len(resp.KVs)
+// verify returns the size to reserve for a range whose estimate finds no room. The first values
+// may be much longer than the others, so it measures the pages, and keeps none of them. It stops
+// early once the range is sure to be refused, or to wait.
+func (a *API) verify(
+	ctx context.Context, req kv.RangeRequest, first kv.RangeResponse, estimate responseSize,
+) (responseSize, error) {
+	long, size := &a.limiters.long, responseSize{keys: estimate.keys}
+	for page, err := range a.pages(ctx, req, first) {
+		size.bytes += int64(keyValuesSize(page.KVs))
+		switch {
+		case err != nil:
+			return size, err
+		case !long.fits(size):
+			return size, a.tooLong(size)
+		case long.fits(estimate) && long.mustWait(ctx, size):
+			return estimate, nil
 		}
-		advance(&req, resp.KVs[len(resp.KVs)-1].Key)
-		page, err := a.store.Range(ctx, req)
+	}
+	return size, nil
+}
+
+// readRest appends the other pages to the first one, and returns the size of all.
+func (a *API) readRest(
+	ctx context.Context, req kv.RangeRequest, resp *kv.RangeResponse,
+) (size responseSize, _ error) {
+	first := *resp
+	resp.KVs = resp.KVs[:0]
+	for page, err := range a.pages(ctx, req, first) {
 		if err != nil {
-			return resp, err
+			return size, err
 		}
 		resp.KVs, resp.More = append(resp.KVs, page.KVs...), page.More
-		size.keys, size.bytes = int64(len(resp.KVs)), size.bytes+int64(keyValuesSize(page.KVs))
-		if !a.limiters.long.fits(size) {
-			return resp, a.tooLong(size)
+		if size.add(page.KVs); !a.limiters.long.fits(size) {
+			return size, a.tooLong(size)
 		}
 	}
-	return resp, nil
+	return size, nil
+}
+
+// pages yields the first page of req, and then reads the others at its revision. An error comes
+// last. The sequence is for a single use.
+func (a *API) pages(
+	ctx context.Context, req kv.RangeRequest, page kv.RangeResponse,
+) iter.Seq2[kv.RangeResponse, error] {
+	ctx = kv.WithContinuation(ctx)
+	req.WantCount, req.Revision = false, cmp.Or(req.Revision, page.Revision)
+	return func(yield func(kv.RangeResponse, error) bool) {
+		var err error
+		for yield(page, err) && err == nil && hasMorePages(&req, &page) {
+			if req.Limit > 0 {
+				req.Limit -= len(page.KVs)
+			}
+			advance(&req, page.KVs[len(page.KVs)-1].Key)
+			page, err = a.store.Range(ctx, req)
+		}
+	}
 }
 
 // tooLong returns the error for a range that exceeds the message or memory limit.
 func (a *API) tooLong(size responseSize) error {
 	return status.Errorf(codes.ResourceExhausted,
-		"grpc: trying to send message larger than max (%d bytes are more than a message, or "+
-			"the memory of this node, can hold); ask in parts, with a limit, or by RangeStream",
-		size.bytes)
+		"grpc: trying to send message larger than max (%d keys with at least %d bytes are more "+
+			"than a message, or the memory of this node, can hold); ask in parts, with a limit, "+
+			"or by RangeStream", size.keys, size.bytes)
 }
 
 // advance makes req continue after the last key of a page.
