@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -150,6 +151,7 @@ func (k *leaseClient) grant() *Op {
 	if c.cfg.Recover && c.chance(0.3) { // a recovery may have lost this one, or its end
 		id = 1 + kv.LeaseID(c.rng.Int64N(int64(id)))
 	}
+	id = spread(id)
 	k.held = append(k.held, heldLease{id: id, abandoned: c.chance(0.4)})
 	if len(k.held) > leasesHeldMax {
 		k.held = slices.Delete(k.held, 0, 1)
@@ -159,6 +161,11 @@ func (k *leaseClient) grant() *Op {
 		ttl = longTTL
 	}
 	return leaseOp(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: ttl})
+}
+
+// spread maps 1, 2, 3 and so on to distinct IDs at both ends of the positive and negative numbers.
+func spread(n kv.LeaseID) kv.LeaseID {
+	return [...]kv.LeaseID{n, -n, math.MaxInt64 - n/4, math.MinInt64 + n/4}[n%4]
 }
 
 // puts attaches keys of one or several shards to a lease, at times each to another, or writes a

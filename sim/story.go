@@ -109,7 +109,7 @@ type subject struct {
 var (
 	opName       = regexp.MustCompile(`\bop ([0-9]+) of client`)
 	watchName    = regexp.MustCompile(`\bwatch ([0-9]+)`)
-	leaseName    = regexp.MustCompile(`\blease ([0-9]+)`)
+	leaseName    = regexp.MustCompile(`\blease (-?[0-9]+)`)
 	revisionName = regexp.MustCompile(`\br([0-9]+)\b`)
 )
 
@@ -148,8 +148,8 @@ func (r *Report) subject() *subject {
 func numbersOf(name *regexp.Regexp, text string) []uint64 {
 	var list []uint64
 	for _, match := range name.FindAllStringSubmatch(text, -1) {
-		if n, err := strconv.ParseUint(match[1], 10, 63); err == nil {
-			list = append(list, n)
+		if n, err := strconv.ParseInt(match[1], 10, 64); err == nil {
+			list = append(list, uint64(n))
 		}
 	}
 	return list

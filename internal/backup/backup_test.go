@@ -68,7 +68,7 @@ func grant(t *testing.T, s kv.Store, id kv.LeaseID, ttl int64) {
 func fill(t *testing.T, s kv.Store, keys int) {
 	t.Helper()
 	grant(t, s, 7, 60)
-	grant(t, s, 1<<40, 9000)
+	grant(t, s, -1<<40, 9000)
 	for i := range keys {
 		put(t, s, fmt.Sprintf("k%05d", i), strings.Repeat("v", i%300), 0)
 	}
@@ -119,7 +119,7 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 			t.Errorf("pages of %d bytes: the keys differ", page)
 		}
 		if got.leases[0].ID != 7 || got.leases[0].Granted != 60 || got.leases[0].TTL > 60 ||
-			got.leases[1].ID != 1<<40 || got.leases[1].Granted != 9000 {
+			got.leases[1].ID != -1<<40 || got.leases[1].Granted != 9000 {
 			t.Errorf("leases %+v", got.leases)
 		}
 	}
@@ -339,7 +339,7 @@ func TestALeaseThatEndsMeanwhileEndsSoonAfterARestore(t *testing.T) {
 	// The page with k00001, which is attached to the lease, was read before.
 	want := kv.Lease{ID: 7, Granted: kv.LeaseTTLMin}
 	if len(got.leases) != 2 || !reflect.DeepEqual(got.leases[0], want) ||
-		got.leases[1].ID != 1<<40 {
+		got.leases[1].ID != -1<<40 {
 		t.Errorf("leases %+v", got.leases)
 	}
 }

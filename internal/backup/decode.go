@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"encoding/json"
 	"hash/crc32"
 
@@ -77,7 +78,7 @@ func decodeKey(d *decoder) kv.KeyValue {
 	k.CreateRevision = d.revision("create revision", kv.FirstRevision+1)
 	k.ModRevision = k.CreateRevision + d.revision("mod revision", 0)
 	k.Version = int64(d.uint("version", 1, uint64(kv.RevisionMax)))
-	k.Lease = kv.LeaseID(d.uint("lease", 0, 1<<63-1))
+	k.Lease = kv.LeaseID(d.uint("lease", 0, math.MaxUint64))
 	k.Value = d.bytes("value", 0, valueBytesMax)
 	if (k.Version == 1) != (k.CreateRevision == k.ModRevision) {
 		d.fail("version and revisions contradict each other")
@@ -98,7 +99,7 @@ func decodeChange(d *decoder) kv.Event {
 // decodeLease reads a lease.
 func decodeLease(d *decoder) kv.Lease {
 	var l kv.Lease
-	l.ID = kv.LeaseID(d.uint("lease", 1, 1<<63-1))
+	l.ID = kv.LeaseID(d.uint("lease", 1, math.MaxUint64))
 	l.Granted = int64(d.uint("time to live", kv.LeaseTTLMin, kv.LeaseTTLMax))
 	l.TTL = int64(d.uint("time left", 0, uint64(l.Granted)))
 	return l

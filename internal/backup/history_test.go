@@ -68,11 +68,11 @@ func keysOf(t *testing.T, file []byte) []kv.KeyValue {
 func churn(t *testing.T, s kv.Store) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, 2))
-	grant(t, s, 99, 60)
+	grant(t, s, -99, 60)
 	for i := range 80 {
 		key := fmt.Sprintf("k%05d", random.IntN(14))
 		if random.IntN(4) > 0 {
-			put(t, s, key, fmt.Sprint(i), []kv.LeaseID{0, 7, 99}[random.IntN(3)])
+			put(t, s, key, fmt.Sprint(i), []kv.LeaseID{0, 7, -99}[random.IntN(3)])
 			continue
 		}
 		some := kv.Range{Start: []byte(key), End: []byte(key[:5] + "~")}
@@ -80,7 +80,7 @@ func churn(t *testing.T, s kv.Store) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.LeaseRevoke(t.Context(), 99); err != nil {
+	if _, err := s.LeaseRevoke(t.Context(), -99); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// EachLease visits the leases of a store, by ID. attached are the leases of keys that
+// EachLease visits the leases of a store, in stored order. attached are the leases of keys that
 // were read before. If one of them has ended meanwhile, it gets the shortest time to
 // live: after a restore it ends at once and deletes its keys, as in the store.
 func EachLease(
@@ -32,7 +32,7 @@ func EachLease(
 			r.attached[id] = false // a listed lease without keys
 		}
 	}
-	ids := slices.Sorted(maps.Keys(r.attached))
+	ids := slices.SortedFunc(maps.Keys(r.attached), kv.LeaseID.CompareStored)
 	for some := range slices.Chunk(ids, leaseConcurrency) {
 		found, err := r.ask(ctx, some)
 		if err != nil {

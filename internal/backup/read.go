@@ -268,7 +268,7 @@ func (r *reader) key(d *decoder) error {
 
 func (r *reader) lease(d *decoder) error {
 	l := decodeLease(d)
-	if l.ID <= r.in.lastLease {
+	if l.ID.CompareStored(r.in.lastLease) <= 0 {
 		d.fail("lease is not above the one before")
 	}
 	if d.problem != "" {

@@ -153,7 +153,7 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 		return Summary{}, kv.Because(kv.ErrCorrupt, "the history does not continue this backup: "+
 			"it is of another cluster, or of one that began anew")
 	}
-	for _, id := range slices.Sorted(maps.Keys(m.leased)) {
+	for _, id := range slices.SortedFunc(maps.Keys(m.leased), kv.LeaseID.CompareStored) {
 		l := p.leases[id]
 		if err := out.lease(&l); err != nil {
 			return Summary{}, err

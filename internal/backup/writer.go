@@ -89,7 +89,7 @@ func (b *writer) write(data []byte) error {
 	return nil
 }
 
-// key adds a key, which must be above the previous one.
+// key adds a key, in the order of kv.LeaseID.CompareStored.
 func (b *writer) key(k *kv.KeyValue) error {
 	b.body = appendKey(b.body, k)
 	return b.addedKey(k)
@@ -111,7 +111,7 @@ func (b *writer) addedKey(k *kv.KeyValue) error {
 	return b.added(kindKeys)
 }
 
-// lease adds a lease, which must be above the previous one. No key may follow.
+// lease adds a lease, in the order of kv.LeaseID.CompareStored. No key may follow.
 func (b *writer) lease(l *kv.Lease) error {
 	if b.kind == kindKeys {
 		if err := b.flush(); err != nil {

@@ -166,9 +166,6 @@ func (s *Store) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision,
 func (s *Store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
 	local := func(*record) (kv.Lease, error) { return s.Node.LeaseGrant(ctx, req) }
 	return route(ctx, s, local, func(l link) (kv.Lease, error) {
-		if req.ID < 0 { // the node refuses it, and could not mirror it
-			return local(l.record)
-		}
 		if l.record.Full {
 			return kv.Lease{}, errOverQuota
 		}

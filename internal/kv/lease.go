@@ -1,7 +1,13 @@
 package kv
 
-// LeaseID identifies a lease. It is positive; 0 means none.
+import "cmp"
+
+// LeaseID identifies a lease; 0 means none. The cluster chooses positive ones, a client any.
 type LeaseID int64
+
+// CompareStored orders IDs as the engine, backups and etcd's snapshots do: as unsigned numbers.
+// So 0 is before all leases, and -1 is the last.
+func (id LeaseID) CompareStored(other LeaseID) int { return cmp.Compare(uint64(id), uint64(other)) }
 
 // Limits of a lease's time to live, in seconds. As in etcd, a lower one is raised, and
 // a higher one refused (ErrLeaseTTLTooLarge).

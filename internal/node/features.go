@@ -10,16 +10,25 @@ import (
 
 // Support returns which features the cluster may use. It sends no message, but visits all shards
 // of the map: on the path of every request, ask the worker instead.
-func (n *Node) Support() feature.Support {
-	state := n.membership.state()
+func (s *store) Support() feature.Support {
+	state := s.membership.state()
 	levels := placement.Levels{
-		Self: n.self.ID, Told: map[kv.NodeID]wire.Level{n.self.ID: feature.Current},
-		Founders: n.cfg.Cluster.layout().Nodes, Founding: state.identity.FoundingLevel(),
+		Self: s.self.ID, Told: map[kv.NodeID]wire.Level{s.self.ID: feature.Current},
+		Founders: s.cfg.Cluster.layout().Nodes, Founding: state.identity.FoundingLevel(),
 	}
 	for id, peer := range state.peers {
 		levels.Told[id] = peer.Level
 	}
-	return levels.Support(n.shards.Map())
+	return levels.Support(s.shards.Map())
+}
+
+// require refuses a client's request that needs a feature which the cluster may not use. The error
+// is kv.ErrInvalid, because etcd's API would turn kv.ErrNotReady into "no leader".
+func (s *store) require(f feature.Feature) error {
+	if err := s.Support().Check(f); err != nil {
+		return kv.Because(kv.ErrInvalid, "%v", err)
+	}
+	return nil
 }
 
 // peerFormats are the data formats that the node tells its peers.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -20,9 +21,6 @@ const grantTries = 3
 
 // LeaseGrant implements kv.Store.
 func (s *store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	if req.ID < 0 {
-		return kv.Lease{}, kv.Invalid("lease id is %d, it must not be negative", req.ID)
-	}
 	if err := s.space.checkRoom(); err != nil {
 		return kv.Lease{}, err
 	}
@@ -85,6 +83,11 @@ func (s *store) Leases(ctx context.Context) (kv.LeaseList, error) {
 }
 
 func (s *store) lease(ctx context.Context, req *wire.Lease) (kv.Lease, error) {
+	if req.Op == wire.LeaseGrant && req.ID < 0 {
+		if err := s.require(feature.NegativeLeases); err != nil {
+			return kv.Lease{}, err
+		}
+	}
 	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{Lease: req})
 	if err != nil {
 		return kv.Lease{}, err

@@ -128,7 +128,6 @@ func TestGrantsAreChecked(t *testing.T) {
 	}{
 		{kv.LeaseGrantRequest{ID: 5, TTL: 60}, nil},
 		{kv.LeaseGrantRequest{ID: 5, TTL: 60}, kv.ErrLeaseExists},
-		{kv.LeaseGrantRequest{ID: -5, TTL: 60}, kv.ErrInvalid},
 		{kv.LeaseGrantRequest{TTL: kv.LeaseTTLMax + 1}, kv.ErrLeaseTTLTooLarge},
 		{kv.LeaseGrantRequest{TTL: -1}, nil},
 	} {

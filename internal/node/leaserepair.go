@@ -93,7 +93,7 @@ func (r *LeaseRepair) repairShard(s *placement.Shard) error {
 		}
 		switch err := r.attach(s.ID, id, grantID); {
 		case err == nil:
-			p.next = id + 1
+			p.next, p.done = id+1, id+1 == 0 // see kv.LeaseID.CompareStored
 		case errors.Is(err, kv.ErrLeaseNotFound):
 			ended = id
 			r.Ended++

@@ -12,7 +12,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// repairStage plays the cluster for a LeaseRepair. Its only lease, 7, is alive.
+// repairStage plays the cluster for a LeaseRepair. Its only lease is alive, and is -1: the last
+// that a shard can have.
 type repairStage struct {
 	shards placement.Map
 	// knows has the shards that know the lease, attached those that the system shard was told of.
@@ -56,8 +57,8 @@ func (s *repairStage) ask(req worker.Request) (worker.Reply, error) {
 		resp.GrantID, s.attached[q.Shard] = q.GrantID, true
 	case earlier: // it lists the keys of the lease
 		resp.Lease = kv.Lease{ID: q.ID, Revision: kv.FirstRevision}
-	case s.knows[req.LeaseShard] && q.ID <= 7:
-		resp.Lease.ID, resp.GrantID = 7, 5
+	case s.knows[req.LeaseShard]:
+		resp.Lease.ID, resp.GrantID = -1, 5
 	}
 	return worker.Reply{Lease: resp}, nil
 }

@@ -136,7 +136,7 @@ func (p *process) MirrorLease(_ context.Context, req wire.Lease) error {
 }
 
 func (p *process) LeaseGrant(_ context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	id := kv.LeaseID(1 + p.w.rng.Int64N(1<<40))
+	id := kv.LeaseID(p.w.rng.Uint64() | 1)
 	return p.lease(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: req.TTL})
 }
 

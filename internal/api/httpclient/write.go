@@ -90,7 +90,7 @@ func lacksRequest(req *kv.TxnRequest) bool {
 func isPlainPut(op kv.Op) bool {
 	put := op.Put
 	return op.Range == nil && op.Delete == nil && op.Txn == nil && isRoutable(put.Key) &&
-		!put.PrevKV && put.Lease >= 0 && !put.IgnoreValue && !put.IgnoreLease
+		!put.PrevKV && !put.IgnoreValue && !put.IgnoreLease
 }
 
 // isPlainDelete reports whether op deletes one key, and no more.

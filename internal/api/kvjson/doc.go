@@ -11,6 +11,6 @@
 //     text that JSON cannot hold exactly (invalid UTF-8, half a surrogate
 //     pair): each is refused with kv.ErrInvalid and a text that names it.
 //  3. Revisions and versions are JSON numbers, as they stay below 2^53. Ids of
-//     leases may be any positive int64, so they are strings of digits; numbers
+//     leases may be any int64, so they are strings of digits; numbers
 //     are accepted.
 package kvjson

@@ -2,7 +2,6 @@ package kvjson
 
 import (
 	"encoding/json"
-	"math"
 	"reflect"
 	"strconv"
 
@@ -32,7 +31,7 @@ func (id *LeaseID) UnmarshalJSON(text []byte) error {
 }
 
 func (LeaseID) wanted() string {
-	return wholeNumber(0, math.MaxInt64) + " (63 bits), or a string of one"
+	return "a whole number of at most 63 bits, or a string of one"
 }
 
 // parseInteger reads a JSON number, or a JSON string of one.

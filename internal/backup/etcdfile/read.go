@@ -181,13 +181,9 @@ func (r *reader) meta() error {
 func (r *reader) leases() error {
 	_, err := r.each(bucketLeases, func(key, value []byte) error {
 		var l leasepb.Lease
-		if err := proto.Unmarshal(value, &l); err != nil || len(key) != 8 ||
+		if err := proto.Unmarshal(value, &l); err != nil || len(key) != 8 || l.ID == 0 ||
 			l.ID != int64(binary.BigEndian.Uint64(key)) {
 			return r.corrupt("the lease %x is damaged", key)
-		}
-		if l.ID <= 0 {
-			return kv.Invalid("%s has the lease %d; Miruvor takes only positive ids. Revoke it "+
-				"in etcd, and take another snapshot", r.name, l.ID)
 		}
 		r.summary.Leases++
 		if r.sink.Lease == nil {

@@ -24,7 +24,8 @@ func newLease() *cobra.Command {
 revoked they are all deleted, at one revision.
 
 Lease ids are decimal here, and hexadecimal in etcdctl. Both are accepted: an id with
-letters in it, or with 0x before it, is hexadecimal. For etcdctl, write $(printf %x ID).`,
+letters in it, or with 0x before it, is hexadecimal. For etcdctl, write $(printf %x ID).
+A negative id comes after two dashes: miruvor lease ttl -- -42.`,
 		Example: `  lease=$(miruvor lease grant 60)
   miruvor put session/ann here --lease $lease
   miruvor lease keep-alive $lease`,

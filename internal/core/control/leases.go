@@ -210,8 +210,8 @@ func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 		return
 	}
 	err := error(nil)
-	if e.req.ID <= 0 {
-		err = kv.Invalid("lease id: %d, it has to be positive", e.req.ID)
+	if e.req.ID == 0 {
+		err = kv.Invalid("lease id is 0, which means no lease")
 	} else {
 		e.batch, err = l.Grant(now, e.req.ID, e.req.TTL)
 	}

@@ -42,6 +42,10 @@ const (
 	RevisionBumps
 	Topics
 
+	NegativeLeases
+	KeysChangedTwice
+	TokenNonces
+
 	count
 )
 
@@ -116,4 +120,14 @@ var table = [count]row{
 	VersionLists:  {name: "du, history and undo", level: Level030, needs: Server},
 	RevisionBumps: {name: "raising the revision", level: Level030, needs: Server},
 	Topics:        {name: "top and the slow log", level: Level030, needs: Server},
+
+	NegativeLeases: {
+		name: "negative lease IDs", level: Level040, needs: Members,
+		refusal: "a lease can have a negative ID", barsDowngrade: true,
+	},
+	KeysChangedTwice: {
+		name: "a put beside a delete of its key", level: Level040, needs: Members,
+		refusal: "a transaction can put and delete the same key", barsDowngrade: true,
+	},
+	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
 }

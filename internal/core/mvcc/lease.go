@@ -72,7 +72,7 @@ func FirstLease(
 		switch {
 		case err != nil:
 			return 0, err
-		case end != 0 && lease >= end:
+		case end != 0 && lease.CompareStored(end) >= 0:
 			return end, nil
 		case within.Contains(key):
 			return lease, nil

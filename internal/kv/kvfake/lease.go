@@ -28,8 +28,6 @@ func (s *Store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Le
 		return kv.Lease{}, err
 	}
 	switch {
-	case req.ID < 0:
-		return kv.Lease{}, kv.Invalid("lease id is %d, it must not be negative", req.ID)
 	case req.TTL > kv.LeaseTTLMax:
 		return kv.Lease{}, fmt.Errorf("%w: %d seconds, the limit is %d",
 			kv.ErrLeaseTTLTooLarge, req.TTL, kv.LeaseTTLMax)

@@ -47,21 +47,6 @@ var Differences = []Difference{
 		Why:    "an unknown relation must not count as true",
 	},
 	{
-		Script: "duplicates_overlooked",
-		Requests: []string{
-			`Txn success:{request_put:{key:"k" value:"1"}} success:{request_delete_range`,
-			`Txn success:{request_delete_range:{key:"a" range_end:"\000"}} success:{request_put`,
-			"Txn\nsuccess:{request_txn:{success:{request_put",
-		},
-		Answer: "error InvalidArgument: etcdserver: duplicate key given in txn request\n",
-		Why:    "one revision cannot hold two changes to a key",
-	},
-	{
-		Script: "lease_negative", Requests: []string{"LeaseGrant ID:-5"},
-		Answer: "error InvalidArgument: lease id is -5, it must not be negative\n",
-		Why:    "a lease id below zero can only be a mistake",
-	},
-	{
 		Script:   "keys_long",
 		Requests: []string{"Txn success", "Range", "DeleteRange"},
 		Answer: "error InvalidArgument: " +
