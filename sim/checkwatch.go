@@ -227,7 +227,7 @@ func (s *watchCheck) beginsAfter() kv.Revision {
 func (s *watchCheck) prev(e *kv.Event) error {
 	before, live := s.model.get(string(e.KV.Key), e.KV.ModRevision-1)
 	switch {
-	case e.Prev == nil && (!s.watching.Request.PrevKV || !live):
+	case e.Prev == nil && (!s.watching.Request.PrevKV || !live || e.KV.Version == 1):
 		return nil
 	case e.Prev == nil && e.KV.ModRevision-1 < s.compactedTo():
 		return nil

@@ -184,7 +184,7 @@ func (v *view) do(op kv.Op) kv.Result {
 
 func (v *view) put(req *kv.PutRequest) *kv.PutResponse {
 	w := Write{
-		Sub: uint32(len(v.writes)), Key: string(req.Key), Value: string(req.Value),
+		Key: string(req.Key), Value: string(req.Value),
 		Create: v.rev, Version: 1, Lease: req.Lease,
 	}
 	prev, live := v.get(w.Key)
@@ -202,17 +202,25 @@ func (v *view) put(req *kv.PutRequest) *kv.PutResponse {
 			out.Prev = &prev
 		}
 	}
-	v.writes = append(v.writes, w)
+	v.write(w)
 	out.Version = w.Version
 	return out
+}
+
+// write adds a write, in the place of an earlier one of its key if there is one.
+func (v *view) write(w Write) {
+	i := slices.IndexFunc(v.writes, func(old Write) bool { return old.Key == w.Key })
+	if i < 0 {
+		i, v.writes = len(v.writes), append(v.writes, w)
+	}
+	w.Sub = uint32(i)
+	v.writes[i] = w
 }
 
 func (v *view) delete(req *kv.DeleteRequest) *kv.DeleteResponse {
 	out := &kv.DeleteResponse{}
 	for _, pair := range v.scan(req.Range) {
-		v.writes = append(v.writes, Write{
-			Sub: uint32(len(v.writes)), Key: string(pair.Key), Tombstone: true,
-		})
+		v.write(Write{Key: string(pair.Key), Tombstone: true})
 		out.Deleted++
 		if req.PrevKV {
 			out.Prev = append(out.Prev, pair)

@@ -141,6 +141,19 @@ func (cl *client) part(s scope, depth int) kv.Op {
 		return kv.Op{Delete: cl.deleteSpan(s)}
 	case n < 11 && depth < nestMax:
 		return kv.Op{Txn: cl.txn(s, depth+1)}
+	case n == 19 && depth == 0:
+		return kv.Op{Txn: cl.changeTwice(s)}
 	}
 	return kv.Op{Put: cl.put(s)}
+}
+
+// changeTwice draws a put and a delete of one key, in a form that etcd accepts.
+func (cl *client) changeTwice(s scope) *kv.TxnRequest {
+	put := kv.Op{Put: cl.put(s)}
+	del := kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(put.Put.Key), PrevKV: true}}
+	if cl.c.load.tasks() > 0 || cl.c.chance(0.3) { // the keys of tasks must stay
+		return &kv.TxnRequest{Success: []kv.Op{{Txn: single(put).Txn}, {Txn: single(del).Txn}}}
+	}
+	del.Delete.End = nil
+	return &kv.TxnRequest{Success: []kv.Op{del, put}}
 }

@@ -14,11 +14,9 @@ import (
 // differences are the cases of the suite that etcd answers in another way,
 // and why kv.Store is not to do the same. All else it must answer alike.
 var differences = map[string]string{
-	"refusals": "etcd takes a negative limit or revision for none, gives leases negative " +
-		"ids, and watches the key 0x00 for the empty one; we refuse what can only be a mistake",
-	"duplicates_strict": "etcd overlooks a put in a nested transaction that a later one " +
-		"deletes, and any put that a range without an end deletes; then one revision holds " +
-		"two changes of a key",
+	"refusals": "etcd takes a negative limit or revision for none, and watches the key 0x00 " +
+		"for the empty one; we refuse what can only be a mistake",
+	"changed_twice": "etcd has an event for each change of a key in a revision, we for the last",
 	"watch_progress": "etcd answers no request for progress while a watch of the stream " +
 		"waits for a later revision, or if there is no watch; we answer once all that has " +
 		"happened is delivered",

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -34,7 +35,7 @@ func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err 
 	for events := range kv.ByRevision(resp.Events) {
 		switch rev := events[0].KV.ModRevision; {
 		case rev == s.position:
-			err = s.checkRepeated(ctx, &events[0])
+			err = s.checkRepeated(ctx, &events[len(events)-1]) // others may be overwritten
 		case rev > s.position:
 			err = s.addRevision(ctx, events)
 		}
@@ -86,13 +87,19 @@ func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
 	return nil
 }
 
+// writesOf returns the net effect of a revision's events: etcd may have several for one key.
 func writesOf(events []kv.Event) []mvcc.Write {
-	writes := make([]mvcc.Write, len(events))
-	for i, e := range events {
-		writes[i] = mvcc.Write{
+	writes, places := make([]mvcc.Write, 0, len(events)), map[string]int{}
+	for _, e := range events {
+		w := mvcc.Write{
 			Key: e.KV.Key, Value: e.KV.Value, Create: e.KV.CreateRevision, Version: e.KV.Version,
 			Lease: e.KV.Lease, Tombstone: e.Deleted,
 		}
+		if i, again := places[string(w.Key)]; again {
+			writes[i].Then(w)
+			continue
+		}
+		places[string(w.Key)], writes = len(writes), append(writes, w)
 	}
 	return writes
 }
@@ -136,7 +143,7 @@ func (s *session) send(ctx context.Context, b *batch) error {
 	})
 	switch {
 	case errors.Is(err, kv.ErrConflict):
-		return diverged("%v", err)
+		return s.resolve(ctx, b, err)
 	case err != nil:
 		return err
 	case resp.Epoch > r.Epoch && s.rejoin(ctx, r) == nil: // a tenant gets a mode without a push
@@ -146,4 +153,39 @@ func (s *session) send(ctx context.Context, b *batch) error {
 	}
 	s.position = through
 	return nil
+}
+
+// resolve handles a batch that does not follow from this cluster's keys. Either the histories
+// differ, or a transaction has changed a key twice, of which Miruvor sends only the last event.
+// The source's previous revision tells which.
+func (s *session) resolve(ctx context.Context, b *batch, conflict error) error {
+	mark := func(writes []*mvcc.Write, revisions []kv.Revision) error {
+		return s.each(len(writes), func(i int) error {
+			return s.link.markUndoing(ctx, writes[i], revisions[i])
+		})
+	}
+	marked, err := replica.EditChanges(b.changes, mark)
+	switch {
+	case err != nil:
+		return err
+	case bytes.Equal(marked, b.changes):
+		return diverged("%v", conflict)
+	}
+	b.changes = marked
+	return s.send(ctx, b)
+}
+
+// markUndoing sets Undoes if the source shows that a write did not create or delete its key.
+func (l link) markUndoing(ctx context.Context, w *mvcc.Write, rev kv.Revision) error {
+	if w.Undoes || w.Version > 1 {
+		return nil
+	}
+	before, err := l.Range(ctx, kv.RangeRequest{
+		Range: kv.PointRange(w.Key), Revision: rev - 1, KeysOnly: true,
+	})
+	if errors.Is(err, kv.ErrCompacted) {
+		return nil
+	}
+	w.Undoes = err == nil && w.Tombstone == (len(before.KVs) == 0)
+	return err
 }

@@ -65,7 +65,11 @@ func TestCheckTxn(t *testing.T) {
 			kv.ErrDuplicateKey, "",
 		},
 		"nested put, then deleted": {
-			ops(nested(ops(put("a", "")), nil), nested(nil, ops(del(prefix("a"))))),
+			ops(nested(ops(put("a", "")), nil), nested(nil, ops(del(prefix("a"))))), nil, "",
+		},
+		"deleted without an end": {ops(del(kv.Range{}), put("a", "")), nil, ""},
+		"nested delete, then put": {
+			ops(nested(nil, ops(del(prefix("a")))), nested(ops(put("a", "")), nil)),
 			kv.ErrDuplicateKey, `"a" is put and deleted`,
 		},
 		"no request": {ops(kv.Op{}), kv.ErrKeyNotFound, "no request"},

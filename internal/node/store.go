@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -82,6 +83,11 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	if err := s.cfg.Limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
+	}
+	if req.MayChangeKeyTwice() {
+		if err := s.require(feature.KeysChangedTwice); err != nil {
+			return kv.TxnResponse{}, err
+		}
 	}
 	if err := s.space.checkRoom(); err != nil && req.Puts() {
 		return kv.TxnResponse{}, err

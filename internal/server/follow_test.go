@@ -240,3 +240,28 @@ func TestClusterWithKeysDoesNotFollow(t *testing.T) {
 		t.Errorf("it has %v", b.list(0))
 	}
 }
+
+// TestFollowsRareWrites: negative leases and keys that a revision changes twice are copied from the
+// snapshot, and replayed from the watch.
+func TestFollowsRareWrites(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	write := func(leases ...kv.LeaseID) {
+		for _, id := range leases {
+			must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{ID: id, TTL: 600}))
+			must(a.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{
+				{Put: &kv.PutRequest{Key: []byte("y")}},
+				{Delete: &kv.DeleteRequest{Range: kv.Range{Start: []byte("x")}}},
+				{Put: &kv.PutRequest{Key: []byte("x"), Lease: id}},
+			}}))
+		}
+	}
+	write(1, -1)
+	b := newCluster(t, "b").follows(a).start()
+	b.requireEqual(a, kv.FirstRevision)
+	write(2, -2)
+	b.requireEqual(a, kv.FirstRevision)
+	if saved := must(filepath.Glob(filepath.Join(b.config.Dir, "before-start-*"))); len(saved) > 0 {
+		t.Errorf("it has started over: %v", saved)
+	}
+}

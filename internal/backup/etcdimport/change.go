@@ -12,9 +12,13 @@ type change struct {
 func changesOf(events []kv.Event) (changes []change) {
 	for events := range kv.ByRevision(events) {
 		c := change{revision: events[0].KV.ModRevision}
-		for _, e := range events {
+		last := map[string]int{} // etcd may change a key twice in a revision
+		for i, e := range events {
+			last[string(e.KV.Key)] = i
+		}
+		for i, e := range events {
 			switch {
-			case isMark(e.KV.Key):
+			case isMark(e.KV.Key), i != last[string(e.KV.Key)]:
 			case e.Deleted:
 				c.delete(e.KV.Key)
 			default:

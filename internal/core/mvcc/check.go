@@ -155,15 +155,11 @@ func (a *shardChecker) checkPair(older, newer *version) error {
 	switch {
 	case newer.mod <= a.compacted:
 		return nil // there may have been others between them
-	case newer.Tombstone && older.Tombstone:
-		return a.report(newer.key, newer.mod, "deleted, but already deleted at %v", older.mod)
-	case newer.Tombstone:
-		return nil
-	case older.Tombstone && newer.Count != 1:
+	case newer.Tombstone, newer.Count == 1:
+		return nil // it may follow anything: see Write.Undoes
+	case older.Tombstone:
 		return a.report(newer.key, newer.mod, "version %d right after the deletion at %v",
 			newer.Count, older.mod)
-	case older.Tombstone:
-		return nil
 	case newer.Create != older.Create:
 		return a.report(newer.key, newer.mod, "created at %v, but the version at %v was at %v",
 			newer.Create, older.mod, older.Create)
@@ -176,15 +172,10 @@ func (a *shardChecker) checkPair(older, newer *version) error {
 
 // checkOldest checks the oldest version of a key, nil if there is none.
 func (a *shardChecker) checkOldest(v *version) error {
-	switch {
-	case v == nil || v.mod <= a.compacted:
+	if v == nil || v.mod <= a.compacted || v.Tombstone || v.Count == 1 {
 		return nil
-	case v.Tombstone:
-		return a.report(v.key, v.mod, "deleted, but never put")
-	case v.Count != 1:
-		return a.report(v.key, v.mod, "version %d without those before it", v.Count)
 	}
-	return nil
+	return a.report(v.key, v.mod, "version %d without those before it", v.Count)
 }
 
 func (a *shardChecker) checkHistory() error {

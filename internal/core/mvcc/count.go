@@ -35,6 +35,8 @@ func (l *layers) count(r kv.Range) (within kv.Range, keys int64, ok bool) {
 // added returns the change in the number of live keys by a write.
 func (w *Write) added() int64 {
 	switch {
+	case w.Undoes:
+		return 0
 	case w.Tombstone:
 		return -1
 	case w.Version == 1:

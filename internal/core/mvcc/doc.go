@@ -26,7 +26,8 @@
 //     version.
 //  2. The versions of a key alternate between lives: puts that share one
 //     Create, equal to the revision of the first, with Version 1, 2, 3 and so
-//     on, then at most one tombstone.
+//     on, then at most one tombstone. A revision stores only the last change of
+//     a key (Write.Undoes), so a life may lack its tombstone, or its only put.
 //  3. Every version has one entry in the history of its shard. The entries of
 //     one revision, in all shards, are numbered from 0. Check verifies 2 and,
 //     within a shard, 3.

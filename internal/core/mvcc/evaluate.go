@@ -17,7 +17,7 @@ import (
 type Evaluation struct {
 	// Response has no revisions before SetRevision is called.
 	Response kv.TxnResponse
-	// Writes are in the order of the operations, each key once.
+	// Writes have each key once, in the order of their first changes.
 	Writes []Write
 	// Spent is what it took of View.BytesMax.
 	Spent int

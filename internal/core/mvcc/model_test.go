@@ -15,10 +15,12 @@ import (
 type model struct {
 	// states[i] is the state at revision i; states[0] and [1] are empty.
 	states [][]kv.KeyValue
+	// puts has the keys that each revision has put, also those that it has deleted again.
+	puts map[kv.Revision][]kv.KeyValue
 }
 
 func newModel() *model {
-	return &model{states: make([][]kv.KeyValue, 2)}
+	return &model{states: make([][]kv.KeyValue, 2), puts: map[kv.Revision][]kv.KeyValue{}}
 }
 
 func (m *model) current() kv.Revision {
@@ -34,7 +36,7 @@ func (m *model) txn(req *kv.TxnRequest) (kv.TxnResponse, error) {
 	}
 	resp.Revision = m.current()
 	if t.wrote {
-		m.states = append(m.states, t.state)
+		m.states, m.puts[t.own] = append(m.states, t.state), t.puts
 		resp.Revision = t.own
 	}
 	return resp, nil
@@ -85,6 +87,7 @@ type modelTxn struct {
 	state []kv.KeyValue
 	own   kv.Revision
 	wrote bool
+	puts  []kv.KeyValue
 }
 
 // modelPath is the result of a transaction's compares, and by operation those of the
@@ -143,6 +146,7 @@ func (t *modelTxn) run(req *kv.TxnRequest, path modelPath) (kv.TxnResponse, erro
 			result.Range, err = t.read(op.Range)
 		case op.Put != nil:
 			result.Put, err = t.put(op.Put)
+			t.puts = append(t.puts, kv.KeyValue{Key: op.Put.Key})
 		case op.Delete != nil:
 			result.Delete = t.delete(op.Delete)
 		case op.Txn != nil:

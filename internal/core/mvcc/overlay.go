@@ -263,12 +263,18 @@ type ownWrites struct {
 	order []int32
 }
 
-// add appends a write. Each key may be written only once.
+// add appends a write, or joins it with an earlier one of its key. A put may not follow a put.
 func (o *ownWrites) add(w Write) error {
-	if _, found := o.find(w.Key); found {
+	i, found := o.find(w.Key)
+	if !found {
+		o.writes = append(o.writes, w)
+		return nil
+	}
+	earlier := &o.writes[o.order[i]]
+	if earlier.Tombstone == w.Tombstone {
 		return fmt.Errorf("%w: %q is written twice", kv.ErrDuplicateKey, w.Key)
 	}
-	o.writes = append(o.writes, w)
+	earlier.Then(w)
 	return nil
 }
 

@@ -371,7 +371,7 @@ func (l *leader) checkHistory() {
 				want[change{rev, string(v.Key)}] = false
 			}
 		}
-		for _, v := range l.model.states[rev-1] {
+		for _, v := range slices.Concat(l.model.states[rev-1], l.model.puts[rev]) {
 			if len(find(l.model.states[rev], kv.PointRange(v.Key))) == 0 {
 				want[change{rev, string(v.Key)}] = true
 			}

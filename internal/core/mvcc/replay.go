@@ -33,7 +33,10 @@ func (p *Replay) Link(w *Write) (follows bool, err error) {
 		prev = v.Version
 	}
 	w.PrevLease, p.written[string(w.Key)] = prev.Lease, w.stored()
-	if !found || prev.Tombstone {
+	switch wasLive := found && !prev.Tombstone; {
+	case w.Undoes:
+		return wasLive != w.Tombstone, nil
+	case !wasLive:
 		return w.Version == 1, nil
 	}
 	return w.Tombstone || w.Create == prev.Create && w.Version == prev.Count+1, nil

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -22,8 +23,18 @@ type Write struct {
 	// Lease is the key's lease, 0 for none. PrevLease is the lease of the previous
 	// version.
 	Lease, PrevLease kv.LeaseID
-	// Tombstone deletes the key; only Key and PrevLease are set then.
+	// Tombstone deletes the key; only Key, PrevLease and Undoes are set then.
 	Tombstone bool
+	// Undoes marks the put of a key that the same transaction has deleted, and the deletion of one
+	// that it has created. The key is live afterwards if and only if it was before.
+	Undoes bool
+}
+
+// Then makes w the net effect of itself and its key's next write in the same transaction. One of
+// the two is a tombstone.
+func (w *Write) Then(next Write) {
+	next.PrevLease, next.Undoes = w.PrevLease, w.added()+next.added() == 0
+	*w = next
 }
 
 // EffectBytes estimates an effect's size in the log. The request may be much smaller:
@@ -74,8 +85,8 @@ func (w *Write) appendHead(buf []byte) []byte {
 
 // AppendWrites appends the encoding of writes for the log: their number, then each key
 // and version, each with its length before it. If a write has a PrevLease, a zero,
-// which is no valid length of a key, and the lease come first. It panics on a
-// provisional revision, which must never reach the log.
+// which is no valid length of a key, and the lease come first. Two zeros before that stand for
+// Undoes. It panics on a provisional revision, which must never reach the log.
 func AppendWrites(buf []byte, writes []Write) []byte {
 	buf = binary.AppendUvarint(buf, uint64(len(writes)))
 	var space [64]byte // a version without its value fits
@@ -84,6 +95,9 @@ func AppendWrites(buf []byte, writes []Write) []byte {
 		if IsProvisional(w.Create) {
 			panic(fmt.Sprintf("mvcc: %q is proposed with a provisional revision %d",
 				w.Key, ProvisionalSeq(w.Create)))
+		}
+		if w.Undoes {
+			buf = append(buf, 0, 0)
 		}
 		if w.PrevLease != 0 {
 			buf = binary.AppendUvarint(append(buf, 0), uint64(w.PrevLease))
@@ -120,6 +134,7 @@ func DecodeWrites(data []byte) (writes []Write, rest []byte, err error) {
 }
 
 func decodeWrite(w *Write, data []byte) (rest []byte, err error) {
+	data, undoes := bytes.CutPrefix(data, []byte{0, 0})
 	prevLease := uint64(0)
 	if len(data) > 0 && data[0] == 0 {
 		var size int
@@ -146,7 +161,7 @@ func decodeWrite(w *Write, data []byte) (rest []byte, err error) {
 	}
 	*w = Write{
 		Key: key, Value: v.Value, Create: v.Create, Version: v.Count,
-		Lease: v.Lease, PrevLease: kv.LeaseID(prevLease), Tombstone: v.Tombstone,
+		Lease: v.Lease, PrevLease: kv.LeaseID(prevLease), Tombstone: v.Tombstone, Undoes: undoes,
 	}
 	return data, nil
 }

@@ -17,6 +17,8 @@ var someWrites = []Write{
 	{Key: []byte("c"), Tombstone: true},
 	{Key: []byte("d"), Value: []byte{}, Create: 2, Version: 2, Lease: 7, PrevLease: 300},
 	{Key: []byte("e"), Tombstone: true, PrevLease: -1},
+	{Key: []byte("f"), Tombstone: true, Undoes: true},
+	{Key: []byte("g"), Value: []byte("v"), Create: 9, Version: 1, PrevLease: 7, Undoes: true},
 }
 
 func TestWritesRoundTrip(t *testing.T) {

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -13,6 +14,31 @@ import (
 // revision's writes in earlier requests. A change is encoded as an effect with the offset as seq.
 func AppendChange(buf []byte, rev kv.Revision, offset int, writes []mvcc.Write) []byte {
 	return appendEffect(buf, effect{seq: uint64(offset), rev: rev, writes: writes})
+}
+
+// EditChanges returns changes from AppendChange after edit has modified their writes. revisions has
+// the revision of each write.
+func EditChanges(
+	changes []byte, edit func(writes []*mvcc.Write, revisions []kv.Revision) error,
+) (edited []byte, err error) {
+	effects, err := decodeEffects(changes)
+	if err != nil {
+		return nil, err
+	}
+	var writes []*mvcc.Write
+	var revisions []kv.Revision
+	for _, e := range effects {
+		for i := range e.writes {
+			writes, revisions = append(writes, &e.writes[i]), append(revisions, e.rev)
+		}
+	}
+	if err := edit(writes, revisions); err != nil {
+		return nil, err
+	}
+	for _, e := range effects {
+		edited = appendEffect(edited, e)
+	}
+	return edited, nil
 }
 
 // link checks the changes of a request against the applied state, and returns them as effects.
@@ -32,6 +58,8 @@ func (f *following) link(req *wire.Follow) ([]byte, error) {
 			switch follows, err := replay.Link(&c.writes[i]); {
 			case err != nil:
 				return nil, err
+			case c.writes[i].Undoes && !f.support.Has(feature.KeysChangedTwice):
+				return nil, f.support.Check(feature.KeysChangedTwice)
 			case !follows && f.mode.Mode == wire.ModeFollowing: // a snapshot has been compacted
 				return nil, kv.Because(kv.ErrConflict, "its revision %d does not follow from "+
 					"the earlier ones", int64(c.rev))

@@ -107,8 +107,8 @@ func checkCommit(
 }
 
 func printed(w *mvcc.Write) string {
-	return fmt.Sprintf("%q=%q %v %d %d %v", w.Key, w.Value, w.Create, w.Version, w.Lease,
-		w.Tombstone)
+	return fmt.Sprintf("%q=%q %v %d %d %v %v", w.Key, w.Value, w.Create, w.Version, w.Lease,
+		w.Tombstone, w.Undoes)
 }
 
 func show(r *kv.TxnResponse) string {

@@ -54,8 +54,15 @@ func (h *history) scan(keys kv.Range, revision kv.Revision) []kv.KeyValue {
 	return found
 }
 
+// add adds a version. It replaces the one that its key has at the same revision.
 func (h *history) add(v version) {
 	key := string(v.Key)
+	if old := h.versions[key]; len(old) > 0 && old[len(old)-1].ModRevision == v.ModRevision {
+		changes := h.since(v.ModRevision)
+		i := slices.IndexFunc(changes, func(c version) bool { return string(c.Key) == key })
+		old[len(old)-1], changes[i] = v, v
+		return
+	}
 	if i, found := slices.BinarySearch(h.keys, key); !found {
 		h.keys = slices.Insert(h.keys, i, key)
 	}

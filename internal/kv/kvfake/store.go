@@ -112,7 +112,7 @@ func (s *Store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		}
 	}
 	plan := s.decide(&req)
-	if err := s.checkPlan(plan); err != nil {
+	if err := s.checkPlan(plan, new([]kv.Range)); err != nil {
 		return kv.TxnResponse{}, err
 	}
 	run := execution{store: s, revision: s.revision}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -84,36 +85,39 @@ func holdsOf(c *kv.Compare, of *kv.KeyValue) bool {
 }
 
 // checkPlan checks all operations before the first one runs, so that none of them
-// fails.
-func (s *Store) checkPlan(p *plan) error {
+// fails. It collects the ranges that they delete.
+func (s *Store) checkPlan(p *plan, deleted *[]kv.Range) error {
 	for _, step := range p.steps {
-		if err := s.checkStep(step); err != nil {
+		if err := s.checkStep(step, deleted); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) checkStep(step step) error {
+func (s *Store) checkStep(step step, deleted *[]kv.Range) error {
 	switch {
 	case step.nested != nil:
-		return s.checkPlan(step.nested)
+		return s.checkPlan(step.nested, deleted)
 	case step.op.Range != nil:
 		return s.checkRevision(step.op.Range.Revision)
 	case step.op.Put != nil:
-		return s.checkPut(step.op.Put)
+		return s.checkPut(step.op.Put, *deleted)
+	case step.op.Delete != nil:
+		*deleted = append(*deleted, step.op.Delete.Range)
 	}
 	return nil
 }
 
-func (s *Store) checkPut(put *kv.PutRequest) error {
+func (s *Store) checkPut(put *kv.PutRequest, deleted []kv.Range) error {
 	if put.Lease != 0 {
 		if _, err := s.lease(put.Lease); err != nil {
 			return err
 		}
 	}
 	if put.IgnoreValue || put.IgnoreLease {
-		if s.history.get(string(put.Key), s.revision) == nil {
+		gone := slices.ContainsFunc(deleted, func(r kv.Range) bool { return r.Contains(put.Key) })
+		if gone || s.history.get(string(put.Key), s.revision) == nil {
 			return fmt.Errorf("%w: %q has nothing to keep", kv.ErrKeyNotFound, put.Key)
 		}
 	}
