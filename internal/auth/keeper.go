@@ -38,6 +38,7 @@ type Keeper struct {
 	log       *slog.Logger
 	policy    Policy
 	passwords *passwords
+	renewals  renewals
 	known     atomic.Pointer[view]
 	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
@@ -65,7 +66,10 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
 		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, 1),
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
-		retrying: make(chan struct{}, 1),
+		retrying: make(chan struct{}, 1), renewals: renewals{due: expiries{}},
+	}
+	if r, ok := records.LocalRecord(kv.RecordTokens); ok {
+		k.renewals.install(r)
 	}
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
 		if v, err := newView(r); err == nil {
@@ -78,6 +82,9 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	if k.host, _ = records.(Host); k.host != nil {
 		k.host.Answer(viewTopic, k.answerView)
 		k.stopped.Go(func() { k.settleAbandoned(ctx) })
+	}
+	if policy.JWT == nil {
+		k.stopped.Go(func() { k.syncRenewals(ctx) })
 	}
 	k.stopped.Go(func() { k.poll(ctx) })
 	return k
@@ -261,6 +268,9 @@ func (k *Keeper) check(
 		return err
 	}
 	refused := k.checkIn(ctx, v, allowed)
+	if errors.Is(refused, errExpired) && v.isFresh() && k.renewals.load(ctx, k.records) == nil {
+		refused = k.checkIn(ctx, v, allowed)
+	}
 	if refused == nil || errors.Is(refused, kv.ErrTimeout) {
 		return refused
 	}

@@ -15,7 +15,7 @@ import (
 type Policy struct {
 	// JWT signs and verifies tokens instead of Miruvor's own, unless it is nil.
 	JWT *JWT
-	// TokenTTL is how long a token is valid after sign-in; 0 is a day.
+	// TokenTTL is how long a token is valid after its last use, a JWT after sign-in; 0 is a day.
 	TokenTTL time.Duration
 	// BcryptCost is the cost of new passwords; 0 is 10, which takes some 50 ms of CPU
 	// time. Each increment doubles the time.

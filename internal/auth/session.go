@@ -29,6 +29,10 @@ type session struct {
 	bound atomic.Pointer[Tenant]
 	// cluster is the cluster ID of that tenant, 0 for the default tenant.
 	cluster atomic.Uint64
+	// parent is the session that this one was forked from, if any.
+	parent *session
+	// tokenAccepted is set in the root, once the token has been found valid.
+	tokenAccepted atomic.Bool
 }
 
 type sessionKey struct{}
@@ -91,7 +95,16 @@ func StandingIn(ctx context.Context, node kv.Standing) kv.Standing {
 
 // fork returns the context for another request of the same caller.
 func fork(ctx context.Context) context.Context {
-	return NewContext(ctx, sessionOf(ctx).credentials())
+	s := sessionOf(ctx)
+	return context.WithValue(ctx, sessionKey{}, &session{Credentials: s.credentials(), parent: s})
+}
+
+// root returns the session that the client has begun.
+func (s *session) root() *session {
+	for s.parent != nil {
+		s = s.parent
+	}
+	return s
 }
 
 // AsNodeInTenant is AsNode for the revision in a header: also before the request's first call, it

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/core/feature"
 )
 
 // signIn checks a password by the newest users or, without a quorum, by the last known ones. That
@@ -62,5 +64,6 @@ func (k *Keeper) issueToken(
 	if k.policy.JWT != nil {
 		return k.policy.JWT.sign(u.Name, v.tables.Revision, expiry)
 	}
-	return newToken(v.tables.TokenKey, &u, expiry), nil
+	withNonce := k.host != nil && k.host.Support().Has(feature.TokenNonces)
+	return newToken(v.tables.TokenKey, &u, expiry, withNonce), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
@@ -17,6 +18,8 @@ type Host interface {
 	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	// RefreshMap makes AskAll ask the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error
+	// Support returns which features the cluster may use.
+	Support() feature.Support
 }
 
 // Shards returns the tenants' shards, without any check of callers. It is nil without a Host.

@@ -9,17 +9,32 @@ import (
 	"time"
 )
 
-// A token is stateless: it holds the user name and expiry, signed with Tables.TokenKey.
-// The signature also covers the user's password hash, so a password change invalidates
-// all earlier tokens.
+// A token holds the user name and an expiry, signed with Tables.TokenKey, so every node can check
+// it. The signature also covers the user's password hash, so a password change invalidates all
+// earlier tokens. Use extends a token beyond its expiry: see renewals.
 //
-//	base64url( expiry in seconds, 8 bytes | signature, 32 bytes | user name )
+//	base64url( nonce, 3 bytes | expiry in seconds, 5 bytes | signature, 32 bytes | user name )
+//
+// The nonce tells apart the tokens that a user gets in one second. It is 0, or has its highest bit
+// set: releases before 0.4.0 read it as a part of the expiry, which is then in the past.
 
 const (
 	tokenKeyBytes  = 32
-	expiryBytes    = 8
+	nonceBytes     = 3
+	expiryBytes    = 5
+	headBytes      = nonceBytes + expiryBytes
 	signatureBytes = sha256.Size
 )
+
+// tokenID is the beginning of a token's signature. It is no secret.
+type tokenID uint64
+
+// verifiedToken is a token with a valid signature. It may have expired.
+type verifiedToken struct {
+	user   User
+	id     tokenID
+	expiry time.Time
+}
 
 // NewTokenKey makes a key to sign tokens with.
 func NewTokenKey() []byte {
@@ -29,32 +44,42 @@ func NewTokenKey() []byte {
 }
 
 // newToken makes a token for a user.
-func newToken(key []byte, u *User, expiry time.Time) string {
-	token := binary.BigEndian.AppendUint64(nil, uint64(expiry.Unix()))
+func newToken(key []byte, u *User, expiry time.Time, withNonce bool) string {
+	token := appendExpiry(nil, expiry)
+	if withNonce {
+		_, _ = rand.Read(token[:nonceBytes]) // it never fails
+		token[0] |= 0x80
+	}
 	token = append(token, sign(key, token, u)...)
 	return base64.RawURLEncoding.EncodeToString(append(token, u.Name...))
 }
 
-func sign(key, expiry []byte, u *User) []byte {
+// appendExpiry appends 8 bytes with a time in seconds, rounded up.
+func appendExpiry(buf []byte, expiry time.Time) []byte {
+	return binary.BigEndian.AppendUint64(buf, uint64(expiry.Add(time.Second-1).Unix()))
+}
+
+func sign(key, head []byte, u *User) []byte {
 	mac := hmac.New(sha256.New, key)
-	mac.Write(expiry)
+	mac.Write(head)
 	mac.Write(binary.BigEndian.AppendUint64(nil, uint64(len(u.PasswordHash))))
 	mac.Write(u.PasswordHash)
 	mac.Write([]byte(u.Name))
 	return mac.Sum(nil)
 }
 
-// tokenUser returns the user of a token. It returns ErrToken if that is not valid.
-func tokenUser(t *Tables, token string, now time.Time) (User, error) {
+// verifyToken returns ErrToken unless a token is signed for a user's current password.
+func verifyToken(t *Tables, token string) (verifiedToken, error) {
 	data, err := base64.RawURLEncoding.DecodeString(token)
-	if err != nil || len(data) <= expiryBytes+signatureBytes {
-		return User{}, ErrToken
+	if err != nil || len(data) <= headBytes+signatureBytes {
+		return verifiedToken{}, ErrToken
 	}
-	expiry, signature := data[:expiryBytes], data[expiryBytes:expiryBytes+signatureBytes]
-	u, err := t.User(string(data[expiryBytes+signatureBytes:]))
-	if err != nil || len(t.TokenKey) == 0 || !hmac.Equal(signature, sign(t.TokenKey, expiry, &u)) ||
-		now.Unix() >= int64(binary.BigEndian.Uint64(expiry)) {
-		return User{}, ErrToken
+	head, signature := data[:headBytes], data[headBytes:headBytes+signatureBytes]
+	u, err := t.User(string(data[headBytes+signatureBytes:]))
+	if err != nil || len(t.TokenKey) == 0 || !hmac.Equal(signature, sign(t.TokenKey, head, &u)) {
+		return verifiedToken{}, ErrToken
 	}
-	return u, nil
+	seconds := binary.BigEndian.Uint64(head) % (1 << (8 * expiryBytes))
+	id := tokenID(binary.BigEndian.Uint64(signature))
+	return verifiedToken{u, id, time.Unix(int64(seconds), 0)}, nil
 }

@@ -20,21 +20,35 @@ func TestDecoyHash(t *testing.T) {
 	}
 }
 
-// TestTokenExpires: a token counts until its time is up, and only with the key that signed it.
-func TestTokenExpires(t *testing.T) {
+func TestTokenNeedsItsKey(t *testing.T) {
 	tables := Tables{TokenKey: NewTokenKey(), Users: []User{{Name: "u", PasswordHash: []byte("x")}}}
-	now := time.Now()
-	token := newToken(tables.TokenKey, &tables.Users[0], now.Add(time.Minute))
-	u, err := tokenUser(&tables, token, now)
-	if err != nil || u.Name != "u" {
-		t.Errorf("a token in time: user %q, %v", u.Name, err)
+	expiry := time.Unix(1<<33, 0)
+	for _, withNonce := range []bool{false, true} {
+		token := newToken(tables.TokenKey, &tables.Users[0], expiry, withNonce)
+		got, err := verifyToken(&tables, token)
+		if err != nil || got.user.Name != "u" || !got.expiry.Equal(expiry) {
+			t.Errorf("user %q until %v, %v", got.user.Name, got.expiry, err)
+		}
+		tables.TokenKey = NewTokenKey()
+		if _, err := verifyToken(&tables, token); !errors.Is(err, ErrToken) {
+			t.Errorf("a token that another key signed: %v", err)
+		}
 	}
-	_, err = tokenUser(&tables, token, now.Add(time.Minute))
-	if !errors.Is(err, ErrToken) {
-		t.Errorf("a token too late: %v", err)
+}
+
+// TestRenewalsAreBounded: a flood of tokens displaces an idle one, and not one that is in use.
+func TestRenewalsAreBounded(t *testing.T) {
+	r, now := renewals{due: expiries{}}, time.Now()
+	use := func(id tokenID, after time.Duration) bool {
+		return r.renew(&verifiedToken{id: id, expiry: now.Add(1)}, now.Add(after), time.Hour)
 	}
-	tables.TokenKey = NewTokenKey()
-	if _, err := tokenUser(&tables, token, now); !errors.Is(err, ErrToken) {
-		t.Errorf("a token that another key signed: %v", err)
+	for id := range tokenID(3 * renewalsKept) {
+		if use(id, 0); id%1000 == 0 {
+			use(0, 0)
+		}
+	}
+	busy, idle := use(0, time.Minute), use(1, time.Minute)
+	if !busy || idle || len(r.due) > renewalsKept {
+		t.Errorf("keeps the token in use: %v, the idle one: %v; %d are due", busy, idle, len(r.due))
 	}
 }

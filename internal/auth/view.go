@@ -63,7 +63,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	case c.Token != "" && k.policy.JWT != nil:
 		return k.policy.JWT.caller(&v.tables, c.Token)
 	case c.Token != "":
-		u, err = tokenUser(&v.tables, c.Token, time.Now())
+		u, err = k.useToken(&v.tables, sessionOf(ctx))
 	case c.User != "":
 		u, err = k.passwords.user(ctx, &v.tables, c.User, c.Password)
 	case k.policy.IgnoreCommonNames:

@@ -25,6 +25,9 @@ const (
 	RecordOlderTimes  RecordName = 4
 )
 
+// RecordTokens has the expiries of the tokens that have been in use for long.
+const RecordTokens RecordName = 5
+
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
 type RecordStore interface {
 	// Record is a linearizable read. It omits Data if the version equals known.

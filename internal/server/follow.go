@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -33,6 +34,9 @@ type followingNode struct {
 }
 
 var _ auth.Host = followingNode{}
+
+// Support implements auth.Host.
+func (f followingNode) Support() feature.Support { return f.node.Support() }
 
 // DescribeTenant implements auth.Host.
 func (f followingNode) DescribeTenant(

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
@@ -79,6 +80,9 @@ func (h *Host) DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantSh
 
 // RefreshMap implements auth.Host.
 func (*Host) RefreshMap(context.Context) error { return nil }
+
+// Support implements auth.Host.
+func (*Host) Support() feature.Support { return feature.All(feature.Current) }
 
 // Answer implements meter.Cluster, for one topic.
 func (h *Host) Answer(_ string, f func([]byte) []byte) {

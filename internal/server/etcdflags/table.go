@@ -164,8 +164,7 @@ var Flags = []Flag{
 	},
 	{
 		Name: "auth-token-ttl", Default: "300", Setting: "token-ttl",
-		Text: "counts from signing in, not from the last use. Without it, tokens are valid for " +
-			"a day",
+		Text: "without it, a token expires after an idle day",
 	},
 	{
 		Name: "bcrypt-cost", Default: "10", Setting: "bcrypt-cost",
