@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -102,6 +103,9 @@ func (s *kvServer) delete(ctx context.Context, r *pb.DeleteRangeRequest) (reply,
 		return nil, err
 	}
 	resp, err := kv.Delete(ctx, s.api.store, deleteRequest(r))
+	if r.PrevKv && errors.Is(err, kv.ErrTooLarge) {
+		resp, err = s.api.deleteThenRead(ctx, keyRange(r.Key, r.RangeEnd))
+	}
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
@@ -115,11 +119,21 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (reply, error) {
 	if err := checkTxn(r, s.api.limits.OpsMax); err != nil {
 		return nil, err
 	}
+	if ranges := rangesBelowZero(nil, r); len(ranges) > 0 {
+		switch _, err := s.api.checkUncompacted(ctx); {
+		case err == nil:
+			for _, read := range ranges {
+				read.Revision = 0
+			}
+		case !errors.Is(err, kv.ErrCompacted):
+			return nil, toEtcdError(err)
+		}
+	}
 	req, err := txnRequest(r)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	resp, err := s.api.store.Txn(ctx, req)
+	resp, err := s.api.runTxn(ctx, req)
 	if err != nil {
 		// As in etcd, duplicate keys are reported before missing permissions.
 		return nil, toEtcdError(cmp.Or(req.CheckDuplicates(), err))
@@ -133,8 +147,21 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (reply, error) {
 // does not wait for it.
 func (s *kvServer) compact(ctx context.Context, r *pb.CompactionRequest) (reply, error) {
 	rev, err := s.api.store.Compact(ctx, kv.Revision(r.Revision))
+	if r.Revision == 0 && errors.Is(err, kv.ErrCompacted) { // in etcd, only after a compaction
+		rev, err = s.api.checkUncompacted(ctx)
+	}
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
 	return s.api.replyHeader(ctx, rev), nil
+}
+
+// checkUncompacted returns the current revision of the caller's tenant, or kv.ErrCompacted if that
+// has lost any history.
+func (a *API) checkUncompacted(ctx context.Context) (kv.Revision, error) {
+	ctx, _ = a.users.AsNodeInTenant(ctx)
+	resp, err := a.store.Range(ctx, kv.RangeRequest{
+		Range: kv.PointRange([]byte{0}), Revision: kv.FirstRevision, CountOnly: true,
+	})
+	return resp.Revision, err
 }

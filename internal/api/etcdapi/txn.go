@@ -35,6 +35,21 @@ func txnRequest(r *pb.TxnRequest) (req kv.TxnRequest, err error) {
 	return req, err
 }
 
+// rangesBelowZero appends the ranges of r with a negative revision. Until its first compaction,
+// etcd takes -1 for the current one.
+func rangesBelowZero(found []*pb.RangeRequest, r *pb.TxnRequest) []*pb.RangeRequest {
+	for _, ops := range [...][]*pb.RequestOp{r.Success, r.Failure} {
+		for _, op := range ops {
+			if nested := op.GetRequestTxn(); nested != nil {
+				found = rangesBelowZero(found, nested)
+			} else if read := op.GetRequestRange(); read.GetRevision() < 0 {
+				found = append(found, read)
+			}
+		}
+	}
+	return found
+}
+
 // compare converts a condition. As in etcd, an operand of another type than the
 // target's counts as zero.
 func compare(c *pb.Compare) (kv.Compare, error) {
@@ -88,8 +103,7 @@ func fillOp(to *kv.Op, from *pb.RequestOp) error {
 	case *pb.RequestOp_RequestRange:
 		req := rangeRequest(r.RequestRange)
 		if r.RequestRange.Revision < 0 {
-			// In a transaction, a negative revision is not the latest, but older than
-			// every compaction.
+			// In a transaction, a negative revision is older than every compaction.
 			req.Revision = kv.FirstRevision
 		}
 		if selects(r.RequestRange) && !req.IsPoint() {

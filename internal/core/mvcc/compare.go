@@ -95,6 +95,9 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 	return w.verdict, nil
 }
 
+// Holds reports whether a compare is true for the keys that a read of its range has returned.
+func Holds(c *kv.Compare, pairs []kv.KeyValue) bool { return comparePairs(c, pairs) == holds }
+
 // comparePairs evaluates a compare on stored keys.
 func comparePairs(c *kv.Compare, pairs []kv.KeyValue) verdict {
 	if len(pairs) == 0 {
