@@ -3,9 +3,9 @@ package backup
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
 	"encoding/json"
 	"hash/crc32"
+	"math"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"

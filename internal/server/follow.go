@@ -15,8 +15,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"

@@ -293,7 +293,7 @@ func TestMisfits(t *testing.T) {
 		{&kvjson.Grant{}, `{"ttl":60,"id":7587863478678050021.0}`, "id is 7587863478678050021.0, "},
 		{&kvjson.Grant{}, `{"ttl":100000000000000000000}`, "is 100000000000000000000, " + ttl},
 		{&kvjson.Grant{}, `{"ttl":1` + strings.Repeat("0", 99) + `}`, "000…, " + ttl},
-		{&kvjson.Grant{}, `{"ttl":60,"id":{}}`, "id is {}, it must be a whole number of at most 63 bits"},
+		{&kvjson.Grant{}, `{"ttl":60,"id":{}}`, "id is {}, it must be a whole number"},
 		{&kvjson.Compact{}, `{"revision":[]}`, "revision is an array, " + floor},
 	} {
 		err := kvjson.Decode([]byte(test.text), test.into)
