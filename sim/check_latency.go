@@ -52,7 +52,7 @@ func mayRefuse(op *Op, moving bool) bool {
 // which happens in healthy clusters too.
 func (c *cluster) excused(op *Op) bool {
 	return errors.Is(op.Err, kv.ErrUncertain) && op.changes() &&
-		c.probe.moved(op.Asked-Time(time.Second))
+		c.probe.moved(op.Asked-Time(c.cfg.stretch(time.Second)))
 }
 
 // moved reports whether any shard got a new leader since.

@@ -16,10 +16,10 @@ import (
 // later if the node's clock stood still.
 func (c *finalChecks) checkLeftovers() error {
 	err := c.leftover()
-	begin := max(c.now, c.lastDeadline)
-	end := begin + Time(time.Second)
+	soonest := max(c.now, c.lastDeadline) + Time(c.cfg.stretch(time.Second))
+	end := soonest
 	for _, n := range c.nodes {
-		end = max(end, begin+Time(time.Second)+2*n.clock.lost)
+		end = max(end, soonest+2*n.clock.lost)
 	}
 	for ; err != nil && c.now < end; err = c.leftover() {
 		c.runFor(5 * time.Millisecond)

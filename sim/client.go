@@ -37,7 +37,7 @@ func newClient(c *tenant, id int) *client {
 // begin starts the next operation after a pause, until the cluster is healed.
 func (cl *client) begin() {
 	c := cl.c
-	think := c.around(c.load.Think)
+	think := c.around(c.cfg.stretch(c.load.Think))
 	if c.chance(0.3) {
 		think = 0
 	}
@@ -50,7 +50,7 @@ func (cl *client) begin() {
 
 // rest returns how long the clients still rest.
 func (c *tenant) rest() time.Duration {
-	rest := c.load.Rest
+	rest := c.cfg.stretch(c.load.Rest)
 	if rest == 0 {
 		return 0
 	}
@@ -60,7 +60,7 @@ func (c *tenant) rest() time.Duration {
 // think draws the pause of a client with a special job. In the default tenant these do not rest.
 // In another they do, so that its leases expire while its shard sleeps.
 func (c *tenant) think(mean time.Duration) time.Duration {
-	if c.id.IsTenant() {
+	if mean = c.cfg.stretch(mean); c.id.IsTenant() {
 		return c.around(mean) + c.rest()
 	}
 	return c.around(mean)
@@ -119,6 +119,7 @@ func (c *tenant) ask(n *node, op *Op) {
 	if c.calm || c.healed {
 		patience += 2 * time.Second // for operations that queue for locks on a slow network
 	}
+	patience = c.cfg.stretch(patience)
 	t := n.threads[c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		c.lastDeadline = max(c.lastDeadline, c.now+Time(n.local(patience)))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -105,6 +106,7 @@ func (c *cluster) failf(format string, args ...any) {
 // draws its election timeouts from crypto/rand, which the caller seeds.
 func Run(cfg Config) *Report {
 	if cfg.Recover {
+		cfg.Distance = Distance{}
 		cfg = cfg.forRecovery()
 	}
 	c := newCluster(cfg)
@@ -140,11 +142,13 @@ func newCluster(cfg Config) *cluster {
 		},
 	}
 	c.growth.id, c.probe = firstCluster, newProbe(c)
+	c.stepsMax = int(cfg.stretch(stepsMax))
 	c.calm = cfg.Calm() && !cfg.Recover
-	h := History{Drift: cfg.Drift, Replays: cfg.Net.Replay > 0}
+	h := History{Drift: cfg.Drift, Replays: cfg.Net.Replay > 0, Distance: cfg.Distance}
 	harsh := cfg.Faults
 	harsh.Handover = 0
-	h.Gentle, h.Repeats = harsh.none(), cfg.Net.Duplicate+cfg.Net.Replay > 0
+	h.Gentle = harsh.none() && cfg.Distance == Distance{}
+	h.Repeats = cfg.Net.Duplicate+cfg.Net.Replay > 0
 	c.root = c.newTenant(&c.cfg.Load, h)
 	trace.now = func() Time { return c.now }
 	c.parts = newParts(c)
@@ -173,10 +177,19 @@ func (c *cluster) guard(run func() error) (err error) {
 func (c *cluster) run() error {
 	c.begin()
 	c.faults.scheduleFaults()
-	c.runFor(c.cfg.Load.Length)
+	c.runFor(max(c.cfg.Load.Length, c.cfg.stretch(c.cfg.Load.Length/2)))
 	c.faults.heal()
 	c.finalChecks.checkLocks()
 	c.mapChanges.endTenantChanges()
+	if c.settle(); c.cfg.Distance != (Distance{}) {
+		c.root.checkSessions()
+		c.settle()
+	}
+	return c.finalChecks.check()
+}
+
+// settle waits for the last effects of the load and the faults.
+func (c *cluster) settle() {
 	c.runUntil("the last answers", 20*time.Second, c.idle)
 	c.runUntil("a healthy cluster", 60*time.Second, c.settled)
 	for _, t := range c.liveTenants() {
@@ -185,7 +198,6 @@ func (c *cluster) run() error {
 	if stalled := c.root.history.Healed - c.now; stalled > 0 { // a disk's step has yet to end
 		c.runFor(time.Duration(stalled))
 	}
-	return c.finalChecks.check()
 }
 
 // begin builds the cluster, and starts the clients once it has leaders.
@@ -231,12 +243,12 @@ func (c *cluster) build() {
 const requestTimeout = 2 * time.Second
 
 // timing is a real node's timing with shorter timeouts.
-func (c *cluster) timing() replica.Timing {
+func (c *cluster) timing(timers *timing.Timers) replica.Timing {
 	t := replica.DefaultTiming()
-	if c.driven != nil {
+	if t.Timers = timers; c.driven != nil {
 		return t
 	}
-	t.RequestTimeout = requestTimeout
+	t.RequestTimeout, t.KeepOutcomes = c.cfg.stretch(requestTimeout), c.cfg.stretch(t.KeepOutcomes)
 	if keep := c.cfg.Sizes.Keep; keep > 0 {
 		t.KeepOutcomes = keep
 	}
@@ -265,11 +277,12 @@ func (c *cluster) runFor(d time.Duration) {
 
 // runUntil goes on until a condition holds, and fails if that takes too long.
 func (c *cluster) runUntil(what string, limit time.Duration, done func() bool) {
+	limit = c.cfg.stretch(limit)
 	for end := c.now + Time(limit); !done(); {
 		if c.now >= end {
 			c.failf("waited %v in vain for %s: %s", limit, what, c.status())
 		}
-		c.runFor(20 * time.Millisecond)
+		c.runFor(c.cfg.stretch(20 * time.Millisecond))
 	}
 }
 

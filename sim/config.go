@@ -19,6 +19,7 @@ type Config struct {
 	Net     Net
 	Faults  Faults
 	Tenants Tenants
+	Distance
 	// Drift is how far a clock's rate may be from 1. Clocks with the rates 1-Drift and
 	// 1+Drift must keep the lease's bound, unless ReadMode trusts no clock.
 	Drift    float64
@@ -213,7 +214,7 @@ type Odds struct {
 // Calm reports whether a run has no faults. Splits count as one: here they follow each
 // other so fast that they can delay a transaction for too long.
 func (c *Config) Calm() bool {
-	return c.Faults.none() && c.Sizes.Split == 0 &&
+	return c.Faults.none() && c.Sizes.Split == 0 && c.Distance == Distance{} &&
 		c.Net.Drop == 0 && c.Net.Duplicate == 0 && c.Net.Replay == 0 && c.Net.Ordered
 }
 

@@ -92,6 +92,10 @@ func (d *disk) append(group []job) {
 	if mutant.Is(mutant.AckBeforeSync) { // the other half is in package replica
 		d.tellSaved(group)
 	}
+	if c := d.node.c; c.cfg.Sync > 0 {
+		d.node.after(d.latency(0)+c.between(c.cfg.Sync/2, c.cfg.Sync), func() { d.sync(group) })
+		return
+	}
 	d.after(300*time.Microsecond, func() { d.sync(group) })
 }
 

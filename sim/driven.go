@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -22,6 +23,8 @@ type Options struct {
 	Bounds   replica.Bounds
 	Watches  watch.Bounds
 	ReadMode replica.ReadMode
+	// Timers has the settings of the nodes without the defaults.
+	Timers map[kv.NodeID]timing.Settings
 	// Mutant is a deliberate bug.
 	Mutant mutant.Mutant
 	// Pebble uses the storage engine of real nodes.

@@ -29,6 +29,9 @@ func (cfg *Config) fields() map[string]any {
 
 		"ordered": &cfg.Net.Ordered, "down": &cfg.Faults.Down,
 
+		"roundtrip": &cfg.RoundTrip, "sync": &cfg.Sync, "election": &cfg.Election,
+		"mixed": &cfg.Mixed,
+
 		"drift": &cfg.Drift, "memory": &cfg.Memory, "salt": &cfg.Salt, "without": &cfg.Without,
 		"recover": &cfg.Recover, "tenants": &cfg.Tenants.Most, "tenantchange": &cfg.Tenants.Change,
 	}

@@ -62,7 +62,7 @@ func (c *faults) afflict(kind int, a faultKind) {
 	id := kind*instancesMax + c.instances[kind]
 	rng := rand.New(rand.NewPCG(c.cfg.Seed+c.cfg.Salt<<32, uint64(id)+1))
 	var pause time.Duration
-	c.by(rng, func() { pause = c.around(a.mean) })
+	c.by(rng, func() { pause = c.around(c.cfg.stretch(a.mean)) })
 	c.after(pause, func() {
 		if c.healed {
 			return
@@ -77,7 +77,7 @@ func (c *faults) afflict(kind int, a faultKind) {
 
 // recur calls do again and again, until the cluster is healed.
 func (c *cluster) recur(mean time.Duration, do func()) {
-	c.after(c.around(mean), func() {
+	c.after(c.around(c.cfg.stretch(mean)), func() {
 		if !c.healed {
 			do()
 			c.recur(mean, do)
@@ -171,7 +171,7 @@ func (c *faults) restart(n *node) {
 	boot := n.boot
 	mean := c.cfg.Faults.Down
 	if mean == 0 {
-		mean = 300 * time.Millisecond
+		mean = c.cfg.stretch(300 * time.Millisecond)
 	}
 	if c.healed { // a graceful stop that had begun before
 		mean = time.Millisecond
@@ -435,7 +435,9 @@ func (c *faults) partition() {
 }
 
 // cut cuts links for a while.
-func (c *faults) cut(links []link) { c.cutFor(c.around(700*time.Millisecond), links) }
+func (c *faults) cut(links []link) {
+	c.cutFor(c.around(c.cfg.stretch(700*time.Millisecond)), links)
+}
 
 func (c *faults) cutFor(d time.Duration, links []link) {
 	if c.healed || len(links) == 0 {

@@ -84,7 +84,7 @@ func (q *questions) awaitSerializable() {
 			if q.at--; try == tries {
 				q.c.failf("all is well, but after %v this stays old: %v", write, read)
 			}
-			q.c.runFor(pause)
+			q.c.runFor(q.c.cfg.stretch(pause))
 		}
 	}
 }
@@ -104,7 +104,8 @@ func (q *questions) askAlarms() {
 func (q *questions) askLeases() {
 	q.c.saved.leases++
 	id := q.c.saved.leases
-	q.ask(leaseOp(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: 60}))
+	ttl := int64(q.c.cfg.stretch(time.Minute).Seconds())
+	q.ask(leaseOp(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: ttl}))
 	txn := &kv.TxnRequest{}
 	for i, keys := range q.c.keys.perShard {
 		txn.Success = append(txn.Success, kv.Op{Put: &kv.PutRequest{

@@ -136,8 +136,9 @@ type Commit struct {
 // History is one tenant's run: what clients saw, and the commits that the replicas hold in
 // the end, in the order of the revisions.
 type History struct {
-	Ops     []*Op
-	Commits []Commit
+	Distance Distance
+	Ops      []*Op
+	Commits  []Commit
 	// Watchings are all watches, Progress the answers to progress requests on their
 	// streams.
 	Watchings []*Watching

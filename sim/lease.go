@@ -156,7 +156,7 @@ func (k *leaseClient) grant() *Op {
 	if len(k.held) > leasesHeldMax {
 		k.held = slices.Delete(k.held, 0, 1)
 	}
-	ttl := kv.LeaseTTLMin + int64(c.rng.IntN(longest))
+	ttl := c.cfg.slowest().LeaseTTLMin() + int64(c.rng.IntN(longest))
 	if c.cfg.Recover && c.chance(0.4) {
 		ttl = longTTL
 	}

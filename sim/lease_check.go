@@ -193,7 +193,8 @@ func (l *leaseChecker) checkTenure(id kv.LeaseID) error {
 				time.Duration(t.Dying), ttl, time.Duration(leaseOp.Asked), leaseOp)
 		}
 	}
-	if latest := last + Time(float64(ttl)/(1-h.Drift)) + Time(slackOfEnds); t.Gone > latest {
+	slack := h.Distance.stretch(slackOfEnds)
+	if latest := last + Time(float64(ttl)/(1-h.Drift)) + Time(slack); t.Gone > latest {
 		return fmt.Errorf("it was there until %v, %v would have been enough",
 			time.Duration(t.Gone), time.Duration(latest))
 	}

@@ -55,7 +55,7 @@ func (l *leaseChecker) lastRenewal(id kv.LeaseID, op *Op) (at Time, ttl time.Dur
 		if leaseOp.Outcome() != Done || leaseOp.End > op.Begin {
 			return 0, 0, false
 		}
-		at = max(at, lastEffect(leaseOp, l.history.Drift))
+		at = max(at, lastEffect(leaseOp, l.history))
 	}
 	return at, ttl, true
 }
@@ -63,10 +63,10 @@ func (l *leaseChecker) lastRenewal(id kv.LeaseID, op *Op) (at Time, ttl time.Dur
 // lastEffect returns the latest time at which an answered operation may have renewed its lease.
 // A node sends a renewal again after its read timeout, a second. Each of the two renews the lease
 // when the leader answers it, which may wait for the oracle. The client gets the first answer.
-func lastEffect(op *Op, drift float64) Time {
-	resent := Time(float64(time.Second) / (1 + drift))
+func lastEffect(op *Op, h *History) Time {
+	resent := Time(float64(time.Second) / (1 + h.Drift))
 	if op.Lease.Request.Op == wire.LeaseKeepAlive && op.Answered-op.Asked >= resent {
-		return op.Answered + Time(requestTimeout)
+		return op.Answered + Time(h.Distance.stretch(requestTimeout))
 	}
 	return op.Answered
 }

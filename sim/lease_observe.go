@@ -15,7 +15,7 @@ type Tenure struct {
 // system shard is the first to have applied them.
 func (c *tenant) regard(t *thread) {
 	r := t.worker.Replica(c.id)
-	if c.load.LeaseHolders == 0 || c.cfg.Recover || r == nil {
+	if c.load.LeaseHolders == 0 && c.saved.leases == 0 || c.cfg.Recover || r == nil {
 		return
 	}
 	if r.Leading() && r.Term() > c.saved.reign {

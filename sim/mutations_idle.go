@@ -5,7 +5,7 @@ package sim
 var idleMutations = []mutation{
 	{
 		"idle-promises-nothing", "internal/core/replica/idling.go",
-		"	i.leaderLease.promise(now, i.cfg.Timing.Lease)\n", "",
+		"	i.promise(now, timing.LeaseMax)\n", "",
 	},
 	{
 		"idle-closes-too-much", "internal/core/replica/idling.go",

@@ -183,7 +183,7 @@ func (n *network) carry(l link, data []byte, late time.Duration) {
 
 func (n *network) delay(l link) time.Duration {
 	net := &n.c.cfg.Net
-	d := net.DelayMin + n.c.around(net.DelayMean)
+	d := n.c.oneWay(l) + net.DelayMin + n.c.around(net.DelayMean)
 	if n.c.chance(net.Slow) {
 		d += n.c.between(0, net.DelayMax)
 	}
@@ -200,7 +200,7 @@ func (n *network) lose(from *node, by sender, peer *node, m wire.Message) {
 	if by == nil {
 		return
 	}
-	if peer.gone { // all know that, since its connections were closed
+	if peer.gone || c.healed { // all know that, since its connections were closed
 		from.after(c.around(100*time.Microsecond), func() { by.lost(&m) })
 		return
 	}

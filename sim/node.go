@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -53,6 +54,7 @@ type node struct {
 	disk      disk
 	clock     clock
 	program   program
+	timers    *timing.Timers
 	faultState
 	membership
 }
@@ -153,6 +155,7 @@ func (n *node) start() {
 		start:  n.bootTime(),
 		booted: n.c.now, rate: 1 + n.c.cfg.Drift*(2*n.c.rng.Float64()-1),
 	}
+	n.timers = timing.New(n.c.drawSettings(n.id))
 	var err error
 	n.log, err = raftlog.Open(raftlog.Options{
 		FS: n.fs, Dir: logDir, SegmentBytes: n.c.cfg.Sizes.Segment, CacheBytes: 32 << 10,
@@ -228,7 +231,7 @@ func (n *node) work(restarted bool) {
 		w, err := worker.Open(worker.Config{
 			Slot: worker.Slot{Index: i, Count: shape.Workers}, Node: n.id,
 			Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Log: n.log,
-			Map: n.shards.Map(), Timing: n.c.timing(), Bounds: n.c.bounds(),
+			Map: n.shards.Map(), Timing: n.c.timing(n.timers), Bounds: n.c.bounds(),
 			Restarted: restarted,
 			ReadMode:  n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
 			OracleWindow: n.c.cfg.Sizes.oracleWindow(),
@@ -317,14 +320,21 @@ func (n *node) note(what string, a, b uint64) { n.c.trace.note(what, uint64(n.id
 
 // greet sends greetings to the peers now and then.
 func (n *node) greet() {
-	for _, g := range n.member.Greetings() {
-		n.c.network.send(n, nil, g.To, g.Message)
-	}
+	n.sendGreetings(n.member.Greetings())
 	every := time.Second
 	if n.member.Role() == wire.RoleUndecided {
 		every = 100 * time.Millisecond
 	}
 	n.whenRunning(n.local(every), n.greet)
+}
+
+// sendGreetings stamps them with the true time: clocks drift so much here that this would look like
+// a distance.
+func (n *node) sendGreetings(list []member.Greeting) {
+	for _, g := range list {
+		m := n.timers.Stamp(wire.Instant(n.c.now), g.To, *g.Message.Greeting)
+		n.c.network.send(n, nil, g.To, m)
+	}
 }
 
 // receive takes a message that arrived at the process.
@@ -376,6 +386,7 @@ func (n *node) readGreetings() {
 }
 
 func (n *node) receiveGreeting(from kv.NodeID, g *wire.Greeting) {
+	n.timers.Heard(wire.Instant(n.c.now), from, g)
 	answers, err := n.member.Receive(from, g)
 	if errors.Is(err, member.ErrReplaced) {
 		n.c.trace.sayf("%v was replaced", n.id)
@@ -385,9 +396,7 @@ func (n *node) receiveGreeting(from kv.NodeID, g *wire.Greeting) {
 	if err != nil {
 		n.c.failf("%v: greeting: %v", n.id, err)
 	}
-	for _, a := range answers {
-		n.c.network.send(n, nil, a.To, a.Message)
-	}
+	n.sendGreetings(answers)
 	n.work(false)
 	n.tellPeers()
 }

@@ -84,7 +84,7 @@ func (c *faults) loseSomebody() {
 	c.trace.sayf("%v is lost for a while", n.id)
 	n.crash(c.unsyncedPercent())
 	boot := n.boot
-	c.after(c.between(lostAfter, 4*lostAfter), func() {
+	c.after(c.cfg.stretch(c.between(lostAfter, 4*lostAfter)), func() {
 		if n.boot == boot && n.state == down {
 			n.start()
 		}
@@ -115,7 +115,7 @@ func (n *node) maintain() {
 			n.planner = nil
 		}
 	}
-	n.whenRunning(n.local(maintainPause), n.maintain)
+	n.whenRunning(n.local(n.c.cfg.stretch(maintainPause)), n.maintain)
 }
 
 // look requests the next change of the map, if one is due.
@@ -125,7 +125,7 @@ func (n *node) look() {
 			SplitBytes: n.c.cfg.Sizes.Split, SplitLoad: n.c.cfg.Sizes.Busy,
 		}
 		if n.c.cfg.grows() {
-			n.planner.ReplaceAfter, n.planner.Spread = lostAfter, true
+			n.planner.ReplaceAfter, n.planner.Spread = n.c.cfg.stretch(lostAfter), true
 		}
 	}
 	m, reports := n.c.mapChanges.named(n.shards.Map()), placement.NewReports(n.answers())

@@ -36,7 +36,7 @@ func (n *node) ask(next *placement.Map) {
 	t.post(input{call: func(now wire.Instant) {
 		t.worker.Submit(now, worker.Request{
 			ID: placeID, Map: &wire.MapRequest{Next: next.Proposal()},
-			Deadline: now + wire.Instant(time.Second),
+			Deadline: now + wire.Instant(n.c.cfg.stretch(time.Second)),
 		})
 	}})
 }
@@ -107,7 +107,7 @@ func (c *mapChanges) changeMap(
 	change func(*placement.Map, *placement.Reports) (placement.Map, error),
 ) {
 	var refusal error
-	for end := c.now + Time(20*time.Second); ; c.runFor(200 * time.Millisecond) {
+	for end := c.now + Time(c.cfg.stretch(20*time.Second)); ; c.runFor(200 * time.Millisecond) {
 		m, via := c.named(&c.shards), c.anybody()
 		if done(&m) {
 			return

@@ -260,6 +260,7 @@ func (s runSpec) config() (Config, error) {
 	cfg.mayEnlarge()
 	cfg.mayAddTenants()
 	cfg.mayUpgrade()
+	cfg.mayAddDistance()
 	m, err := mutant.Named(s.Mutant)
 	if err != nil {
 		return Config{}, err

@@ -78,7 +78,7 @@ func (p *probe) tookRequest(n *node, _ kv.NodeID, r *wire.Request) {
 		}
 	case r.Resolve != nil && r.Resolve.Commit:
 		if t := p.txns[r.Resolve.Txn]; t != nil {
-			if !t.told && p.c.now > t.decidedAt+Time(p.c.timing().KeepOutcomes) {
+			if !t.told && p.c.now > t.decidedAt+Time(p.c.timing(nil).KeepOutcomes) {
 				p.reached(UntoldForLong)
 			}
 			t.told = true

@@ -14,13 +14,13 @@ type Time int64
 // happens as an event in its queue; events of one moment run in the order in which they
 // were scheduled.
 type scheduler struct {
-	now      Time
-	rng      *rand.Rand
-	trace    *Trace
-	seq      uint64
-	queue    []event
-	steps    int
-	watchdog watchdog
+	now             Time
+	rng             *rand.Rand
+	trace           *Trace
+	seq             uint64
+	queue           []event
+	steps, stepsMax int
+	watchdog        watchdog
 	// exact turns randomness off: each duration is its minimum, and events of chance do
 	// not happen.
 	exact bool
@@ -37,7 +37,7 @@ type event struct {
 }
 
 func newWorld(seed uint64, trace *Trace) *scheduler {
-	return &scheduler{rng: rand.New(rand.NewPCG(seed, 0x5eed)), trace: trace}
+	return &scheduler{rng: rand.New(rand.NewPCG(seed, 0x5eed)), trace: trace, stepsMax: stepsMax}
 }
 
 // by calls do with another source of random numbers, so that its draws do not change
@@ -72,7 +72,7 @@ func (w *scheduler) step() bool {
 	if len(w.queue) == 0 {
 		return false
 	}
-	if w.steps++; w.steps > stepsMax {
+	if w.steps++; w.steps > w.stepsMax {
 		panic(failure{fmt.Errorf("%d events are too many: somebody is in a loop", w.steps)})
 	}
 	next := w.queue[0]

@@ -186,7 +186,7 @@ const orphanedMax = 5 * time.Second
 
 // checkLocks checks that all locks are released in time.
 func (c *finalChecks) checkLocks() {
-	end := c.root.history.Healed + Time(orphanedMax)
+	end := c.root.history.Healed + Time(c.cfg.stretch(orphanedMax))
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
 		case c.now < end:

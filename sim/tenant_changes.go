@@ -134,7 +134,8 @@ func (c *mapChanges) startTenant(s *placement.Shard) {
 	c.probe.struck(FaultNewTenant)
 	like := &c.root.history
 	t := c.newTenant(c.drawTenantLoad(), History{
-		Tenant: s.ID, opsAfter: uint64(s.ID-kv.FirstTenant+1) * tenantOpsMax,
+		Distance: c.cfg.Distance,
+		Tenant:   s.ID, opsAfter: uint64(s.ID-kv.FirstTenant+1) * tenantOpsMax,
 		Drift: like.Drift, Gentle: like.Gentle, Repeats: like.Repeats, Replays: like.Replays,
 	})
 	if quota := s.Tenant.QuotaBytes; quota < kv.TenantQuotaDefault {

@@ -282,7 +282,7 @@ func (t *thread) spread(rev kv.Revision) {
 	}
 }
 
-// tickEvery is the time between two ticks of a node.
+// tickEvery is the time between two ticks of a node with the default settings.
 const tickEvery = 50 * time.Millisecond
 
 func (t *thread) tick() {
@@ -293,5 +293,5 @@ func (t *thread) tick() {
 			t.worker.Tick(now)
 		}})
 	}
-	t.node.after(t.node.local(tickEvery), t.tick)
+	t.node.after(t.node.local(t.node.timers.Settings().Tick()), t.tick)
 }

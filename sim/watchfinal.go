@@ -44,7 +44,7 @@ func (c *tenant) lastResponses() {
 
 // runWatchers runs the cluster until done holds for all watchers.
 func (c *tenant) runWatchers(what string, done func(*watcher) bool) {
-	const limit = 15 * time.Second
+	limit := c.cfg.stretch(15 * time.Second)
 	for end := c.now + Time(limit); ; c.runFor(20 * time.Millisecond) {
 		var late strings.Builder
 		for _, w := range c.watchers {

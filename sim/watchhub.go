@@ -31,7 +31,7 @@ func newHub(n *node) *hub {
 		node: n, receivers: map[watch.StreamID]Receiver{},
 		machine: watch.New(watch.Config{
 			Node: n.id, Map: n.shards.Map(), Limits: kv.DefaultLimits, Bounds: n.c.watchBounds(),
-			Began: n.now(),
+			Began: n.now(), Timers: n.timers,
 		}),
 	}
 }

@@ -66,7 +66,7 @@ func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
 // list its shards.
 func (g *Guard) knowsUsers(ctx context.Context) bool {
 	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
-		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		ctx, cancel := context.WithTimeout(ctx, g.policy.Timers.Beyond(pollTimeout))
 		defer cancel()
 		_, err := g.fetch(ctx, 0)
 		return err == nil

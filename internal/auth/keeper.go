@@ -132,7 +132,7 @@ func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	if v != nil {
 		version = v.version
 	}
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Beyond(pollTimeout))
 	defer cancel()
 	r, err := k.records.Record(ctx, kv.RecordAuth, version)
 	k.failure.Store(nil)
@@ -170,7 +170,7 @@ func (k *Keeper) unknown() error {
 // newest returns the result of a read that begins now. It retries errors, so that a call doesn't
 // fail because leaders change.
 func (k *Keeper) newest(ctx context.Context) (*view, error) {
-	ctx, cancel := context.WithTimeout(ctx, newestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Settings().RequestTimeout())
 	defer cancel()
 	var cause error
 	for {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
@@ -24,6 +25,8 @@ type Policy struct {
 	IgnoreCommonNames bool
 	// PrefixTenants makes a tenant of each empty prefix that is all that a user may use.
 	PrefixTenants bool
+	// Timers are the node's; nil is the defaults.
+	Timers *timing.Timers
 	// Meter gets each call of a client, unless it is nil.
 	Meter *meter.Meter
 	// Sharer gets the shares of the users, unless it is nil.

@@ -146,7 +146,7 @@ func (k *Keeper) ForWatch(ctx context.Context, keys kv.Range) (context.Context, 
 		sessionOf(ctx).bound.Store(defaultTenant)
 		return ctx, nil
 	}
-	soon, cancel := context.WithTimeout(ctx, newestTimeout)
+	soon, cancel := context.WithTimeout(ctx, k.policy.Timers.Settings().RequestTimeout())
 	defer cancel()
 	soon, a := k.audit(soon, "Watch")
 	a.keys("read", keys)

@@ -34,7 +34,7 @@ func (k *Keeper) signIn(ctx context.Context, name, password string) (string, err
 // again during an outage.
 func (k *Keeper) signInWait() time.Duration {
 	if v := k.known.Load(); k.canSign(v) && !v.confirmed.IsZero() {
-		return max(pollTimeout, newestTimeout-time.Since(v.confirmed))
+		return max(k.policy.Timers.Beyond(pollTimeout), newestTimeout-time.Since(v.confirmed))
 	}
 	return newestTimeout
 }

@@ -151,7 +151,7 @@ func (n *Node) answerTenants(query []byte) []byte {
 
 // TenantStates returns worker.Replicas.TenantStates of the workers that answer in time.
 func (n *Node) TenantStates(tenant kv.ShardID) (states []kv.TenantState) {
-	ctx, cancel := context.WithTimeout(n.stopping, statusTimeout/2)
+	ctx, cancel := context.WithTimeout(n.stopping, n.cfg.Timers.Beyond(statusTimeout/2))
 	defer cancel()
 	for _, t := range n.threads.get() {
 		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {

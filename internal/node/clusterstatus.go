@@ -69,7 +69,7 @@ func (s *statusRounds) ask(r *statusRound) {
 
 // askAll asks all nodes for their status, this one first, the others at the same time.
 func (s *statusRounds) askAll(ctx context.Context) ([]kv.StatusAnswer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, errSilent)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.cfg.Timers.Beyond(statusTimeout), errSilent)
 	defer cancel()
 	own := s.self.ID
 	answers := []kv.StatusAnswer{{Node: own}}

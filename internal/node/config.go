@@ -20,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -121,6 +122,8 @@ type Config struct {
 	Workers        int
 	Limits         kv.Limits
 	RequestTimeout time.Duration
+	// Timers are this node's own, and it measures the round trips for them; nil is the defaults.
+	Timers *timing.Timers
 
 	// Engine is the storage engine. "" is the directory's engine, or storage.Default
 	// for a new directory.
@@ -182,15 +185,15 @@ type Config struct {
 const (
 	workersMax = 64
 	// RequestBytesCeil is the highest limit of a request.
-	RequestBytesCeil    = kv.ValueBytesMax
-	requestTimeoutMax   = 10 * time.Minute
-	defaultReplicas     = 3
-	defaultRequestLimit = 5 * time.Second
+	RequestBytesCeil  = kv.ValueBytesMax
+	requestTimeoutMax = 10 * time.Minute
+	defaultReplicas   = 3
 )
 
 func (c Config) withDefaults() Config {
 	c.Durability = cmp.Or(c.Durability, DurabilitySync)
-	c.RequestTimeout = cmp.Or(c.RequestTimeout, defaultRequestLimit)
+	c.Timers = cmp.Or(c.Timers, timing.New(timing.Settings{}))
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, c.Timers.Settings().RequestTimeout())
 	c.AdvertisePeer = cmp.Or(c.AdvertisePeer, c.Listen)
 	c.Limits = cmp.Or(c.Limits, kv.DefaultLimits)
 	c.Cluster.Replicas = cmp.Or(c.Cluster.Replicas, defaultReplicas)

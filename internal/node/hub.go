@@ -42,7 +42,7 @@ func (n *Node) startHub() {
 		node: n, streams: map[watch.StreamID]*watchStream{},
 		machine: watch.New(watch.Config{
 			Node: n.self.ID, Map: n.shards.Map(), Limits: n.cfg.Limits,
-			Bounds: n.cfg.hooks.watches, Began: n.cfg.hooks.clock(),
+			Bounds: n.cfg.hooks.watches, Began: n.cfg.hooks.clock(), Timers: n.cfg.Timers,
 		}),
 	}
 	h.streamPool = admission.NewPool(admission.Streams, n.cfg.hooks.watches.StreamsMax)

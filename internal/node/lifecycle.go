@@ -183,6 +183,7 @@ func (c *Config) askOptions() transport.Options {
 	return transport.Options{
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
 		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Logger: c.Logger, Formats: peerFormats,
+		Timing: transport.TimingFor(c.Timers),
 	}
 }
 

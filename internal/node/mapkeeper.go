@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -160,7 +161,7 @@ func (k *mapKeeper) confirmMap() {
 // maintain removes nodes that have left from the map, moves replicas,
 // splits and merges shards, and corrects this node's name and address.
 func (k *mapKeeper) maintain() {
-	ctx, cancel := context.WithTimeout(k.stopping, 5*maintainPause)
+	ctx, cancel := context.WithTimeout(k.stopping, k.cfg.Timers.Duration(5*timing.Commit))
 	defer cancel()
 	k.finishLeaving(ctx)
 	k.rebalancer.step(ctx)
@@ -185,7 +186,7 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 		return nil
 	}
 	if len(k.shards.Map().Nodes) > 0 {
-		moving, cancel := context.WithTimeout(ctx, maintainPause)
+		moving, cancel := context.WithTimeout(ctx, k.cfg.Timers.Duration(timing.Commit))
 		defer cancel()
 		err := k.cluster.changeMap(moving, func(m *placement.Map) (placement.Map, error) {
 			if self := m.Node(k.self.ID); self != nil && k.runsAt(self.Peer) {

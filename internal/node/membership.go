@@ -159,6 +159,7 @@ func (m *membership) hear(hello *wire.Hello) {
 
 // enqueue passes a peer's greeting to run. It does not block.
 func (m *membership) enqueue(from kv.NodeID, g *wire.Greeting) {
+	m.cfg.Timers.Heard(m.cfg.hooks.clock(), from, g)
 	select {
 	case m.received <- greeting{from, g}:
 	default:
@@ -167,7 +168,7 @@ func (m *membership) enqueue(from kv.NodeID, g *wire.Greeting) {
 
 func (m *membership) send(greetings []member.Greeting) {
 	for _, g := range greetings {
-		m.transport.Send(g.To, g.Message)
+		m.transport.Send(g.To, m.cfg.Timers.Stamp(m.cfg.hooks.clock(), g.To, *g.Message.Greeting))
 	}
 }
 

@@ -91,6 +91,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, p := range c.n.transport.Peers() {
 		out.peer(&p)
 	}
+	out.put(peerRoundTrip, c.n.cfg.Timers.RoundTrip().Seconds())
+	out.put(electionTimeout, c.n.cfg.Timers.Election().Seconds())
 	open, bytes := c.n.transport.Relays()
 	out.put(relayConnections, float64(open))
 	out.put(relayBytes, float64(bytes))

@@ -156,6 +156,10 @@ var (
 		"Connections of one peer to another that lead through this node.")
 	relayBytes = declare("relay_bytes_total",
 		"Bytes that passed through this node from one peer to another.")
+	peerRoundTrip = declare("peer_round_trip_max_seconds",
+		"Round trip to the farthest peer, up to a second.")
+	electionTimeout = declare("election_timeout_seconds",
+		"The election timeout in effect: the setting, or five times the longest round trip.")
 	peerQueued = declare("peer_queued_messages",
 		"Messages that wait to be sent to the peer.", "node")
 	peerSentMessages = declare("peer_sent_messages_total",

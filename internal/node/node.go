@@ -9,12 +9,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
-// tickInterval is the unit of elections and heartbeats.
-const tickInterval = 50 * time.Millisecond
+// tickInterval is the longest time between two ticks.
+const tickInterval = timing.HeartbeatDefault / timing.HeartbeatTicks
 
 // Node is a running node. Its parts have the resources, and pointers to the other parts
 // that they need. store, statusRounds and clusterAdmin implement most of its interface.
@@ -169,6 +170,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
 		Formats: peerFormats,
 		Handler: handler{n},
+		Timing:  transport.TimingFor(n.cfg.Timers),
 		Started: func(t *transport.Transport) { n.transport = t },
 		Answers: transport.Answers{
 			Join: n.join, Report: n.report, Heard: n.membership.hear, Authorize: n.authorizePeer,

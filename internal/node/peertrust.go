@@ -89,7 +89,7 @@ const usersTimeout = 500 * time.Millisecond
 func (n *Node) mayHaveUsers(ctx context.Context) bool {
 	started := n.threads.get() != nil
 	if started {
-		ctx, cancel := context.WithTimeout(ctx, usersTimeout)
+		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timers.Beyond(usersTimeout))
 		defer cancel()
 		if record, err := n.Record(ctx, kv.RecordAuth, 0); err == nil {
 			return auth.IsEnabled(record)

@@ -46,7 +46,7 @@ func (s *store) readLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRes
 		return *r.Range, nil
 	}
 	req.Serializable = false
-	soon, cancel := context.WithTimeout(ctx, behindMax)
+	soon, cancel := context.WithTimeout(ctx, s.cfg.Timers.Beyond(behindMax))
 	defer cancel()
 	fresh, err := s.do(kv.WithContinuation(soon), req.Start, worker.Request{Range: &req})
 	switch {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
@@ -115,11 +115,11 @@ func (c Config) renameFrom(name string) lifecycle.Rename {
 }
 
 // helloTimeout bounds askForCluster.
-const helloTimeout = time.Second
+const helloTimeout = timing.Commit
 
 // askForCluster returns the hello of the node at an address.
 func askForCluster(ctx context.Context, c Config, address string) (wire.Hello, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timers.Duration(helloTimeout))
 	defer cancel()
 	return transport.AskForCluster(ctx, c.askOptions(), address)
 }

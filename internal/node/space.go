@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -65,7 +66,7 @@ const (
 	// writablePause is the time between two checks whether the disk can be written.
 	writablePause = 2 * time.Second
 	// alarmTimeout bounds a try to raise the alarm.
-	alarmTimeout = 2 * time.Second
+	alarmTimeout = 2 * timing.Commit
 )
 
 // measure measures the disk space.
@@ -146,7 +147,7 @@ func (s *space) update() *measurement {
 	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised || s.staysDisarmed(m) {
 		return m
 	}
-	ctx, cancel := context.WithTimeout(s.stopping, alarmTimeout)
+	ctx, cancel := context.WithTimeout(s.stopping, s.cfg.Timers.Duration(alarmTimeout))
 	defer cancel()
 	if _, err := s.raiseAlarm(ctx, alarm); err != nil {
 		s.log.Debug("alarm not raised", "error", err) // it is tried again

@@ -18,7 +18,9 @@ import (
 const handoverPause = 20 * time.Millisecond
 
 // handoverMax bounds how long a stopping node waits for others to take over.
-const handoverMax = 2 * time.Second
+func (c *Config) handoverMax() time.Duration {
+	return c.Timers.Beyond(max(2*time.Second, c.Timers.Election()))
+}
 
 // farewellPause is how long a former leader keeps running at least. It redirects requests
 // from nodes that have no replica of the shard, and so learn of the next leader late.
@@ -52,7 +54,7 @@ func (n *Node) Stop(ctx context.Context) error {
 // awaitClosed waits for the result of close, for a limited time if the disk hangs.
 func (n *Node) awaitClosed(closed <-chan error) error {
 	limit := cmp.Or(n.cfg.hooks.closeMax, closeMax)
-	late := time.After(handoverMax + limit)
+	late := time.After(n.cfg.handoverMax() + limit)
 	engineDown := n.engineDown
 	for {
 		select {
@@ -76,7 +78,7 @@ func (n *Node) awaitClosed(closed <-chan error) error {
 }
 
 func (n *Node) handover(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handoverMax)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.handoverMax())
 	defer cancel()
 	hasLed := false
 	for _, t := range n.threads.get() {
@@ -134,7 +136,7 @@ func (t *thread) isNeeded(ctx context.Context) bool {
 // hasSteppedDownLately reports whether other nodes may still take the worker for a leader.
 func (t *thread) hasSteppedDownLately(ctx context.Context) (lately bool) {
 	t.call(ctx, func(now wire.Instant, w *worker.Worker) {
-		lately = w.SteppedDownSince(now - wire.Instant(handoverMax))
+		lately = w.SteppedDownSince(now - wire.Instant(t.node.cfg.handoverMax()))
 	})
 	return lately
 }

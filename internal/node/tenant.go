@@ -97,7 +97,7 @@ func (t *Tenant) Statuses(ctx context.Context) (all []kv.StatusAnswer, _ error) 
 
 // stateOn asks a node about its replica. It returns false if that has none, or does not answer.
 func (t *Tenant) stateOn(ctx context.Context, node kv.NodeID) (kv.TenantState, bool) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timers.Beyond(statusTimeout))
 	defer cancel()
 	data, err := t.node.askTopic(ctx, node, &wire.StatusRequest{
 		Topic: tenantsTopic, Query: binary.AppendUvarint(nil, uint64(t.tenant)),

@@ -82,7 +82,7 @@ func (s *threads) prefer(ctx context.Context, to kv.NodeID, timeout time.Duratio
 func (n *Node) runThreads() {
 	defer n.recoverPanic()
 	n.beginWidening()
-	ticker := time.NewTicker(tickInterval)
+	ticker := time.NewTicker(n.cfg.Timers.Settings().Tick())
 	defer ticker.Stop()
 	for {
 		if n.threads.get() == nil && n.membership.role() != wire.RoleUndecided {
@@ -128,6 +128,7 @@ func (n *Node) startThreads() error {
 		t.clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
+		"timers", n.cfg.Timers.String(),
 		"engine", string(n.dir.Desc.EngineName()), "cache_bytes", n.cfg.blockCacheBytes(),
 		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String())
 	n.threads.start(list)
@@ -141,7 +142,7 @@ func (n *Node) startThreads() error {
 // workerConfig returns the configuration of a worker, one of count.
 func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config {
 	timing := replica.DefaultTiming()
-	timing.RequestTimeout = n.cfg.RequestTimeout
+	timing.Timers, timing.RequestTimeout = n.cfg.Timers, n.cfg.RequestTimeout
 	timing.KeepOutcomes = max(timing.KeepOutcomes, 10*timing.RequestTimeout)
 	timing.ElectionTicks = cmp.Or(n.cfg.hooks.electionTicks, timing.ElectionTicks)
 	bounds := n.cfg.hooks.bounds

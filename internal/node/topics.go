@@ -21,7 +21,7 @@ func (s *statusRounds) Answer(topic string, f func(query []byte) []byte) {
 
 // AskAll implements meter.Cluster.
 func (s *statusRounds) AskAll(ctx context.Context, topic string, query []byte) []meter.Answer {
-	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, errSilent)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.cfg.Timers.Beyond(statusTimeout), errSilent)
 	defer cancel()
 	answers := []meter.Answer{{Node: s.self.ID, Name: s.NodeName(s.self.ID)}}
 	for _, node := range s.nodes() {

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // wideningMax is how long writes wait for widen, from the first election on.
-const wideningMax = 3 * time.Second
+const wideningMax = 3 * timing.Commit
 
 // beginWidening starts widen in a new cluster whose first map leaves out some of its voters.
 func (n *Node) beginWidening() {
@@ -27,7 +28,7 @@ func (n *Node) beginWidening() {
 func (n *Node) widen() {
 	defer n.widening.Store(false)
 	poll(n.stopping, pollPause, func() bool { return n.Standing().Leader != 0 })
-	ctx, cancel := context.WithTimeout(n.stopping, wideningMax)
+	ctx, cancel := context.WithTimeout(n.stopping, n.cfg.Timers.Duration(wideningMax))
 	defer cancel()
 	poll(ctx, pollPause, func() bool { return n.tryWidening(ctx) })
 }

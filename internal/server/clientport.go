@@ -81,6 +81,7 @@ func newClientServer(
 	opened := make(chan struct{})
 	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
 	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
+	c.Auth.Timers = c.Node.Timers
 	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
@@ -89,7 +90,7 @@ func newClientServer(
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
-		StrictReconfig: c.StrictReconfig, LearnersMax: c.LearnersMax,
+		StrictReconfig: c.StrictReconfig, Timers: c.Node.Timers, LearnersMax: c.LearnersMax,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
 	followers, _ := behind.(httpapi.Followers)

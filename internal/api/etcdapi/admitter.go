@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/node/admission"
@@ -28,8 +29,7 @@ type admitter struct {
 	// users may be nil.
 	users    *auth.Keeper
 	draining context.Context
-	// electionTimeout is about how long an election takes.
-	electionTimeout time.Duration
+	timers   *timing.Timers
 
 	mu sync.Mutex
 	// open are the open streams. While any of them requires a leader, timer calls
@@ -50,10 +50,10 @@ type openStream struct {
 }
 
 func newAdmitter(
-	maint kv.Maintainer, limiters *limiters, draining context.Context, election time.Duration,
+	maint kv.Maintainer, limiters *limiters, draining context.Context, timers *timing.Timers,
 ) *admitter {
 	g := &admitter{
-		maint: maint, limiters: limiters, draining: draining, electionTimeout: election,
+		maint: maint, limiters: limiters, draining: draining, timers: timers,
 		open: map[*openStream]bool{},
 	}
 	context.AfterFunc(draining, func() { g.endEndless(rpctypes.ErrGRPCStopped) })
@@ -123,7 +123,7 @@ func (g *admitter) needsLeader(ctx context.Context) kv.Maintainer {
 // keys if a watch is refused.
 func (g *admitter) lacksLeader(tenant kv.Maintainer) bool {
 	st := tenant.Standing()
-	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTimeout
+	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTime()
 }
 
 // requiresLeader reports whether the values of the metadata hasleader require one.
@@ -146,7 +146,7 @@ func (g *admitter) trackStream(
 		end(rpctypes.ErrGRPCStopped)
 	}
 	if s.needsLeader != nil && g.timer == nil {
-		g.timer = time.AfterFunc(g.electionTimeout, g.checkLeader)
+		g.timer = time.AfterFunc(g.electionTime(), g.checkLeader)
 	}
 	return ctx, func() {
 		end(nil)
@@ -188,5 +188,8 @@ func (g *admitter) checkLeader() {
 		g.timer = nil
 		return
 	}
-	g.timer.Reset(g.electionTimeout)
+	g.timer.Reset(g.electionTime())
 }
+
+// electionTime is about how long an election takes.
+func (g *admitter) electionTime() time.Duration { return max(time.Second, g.timers.Election()) }

@@ -31,7 +31,7 @@ func TestNeedsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := kvfake.New()
 		conn := serve(t, etcdapi.Options{
-			Store: fake, Maintainer: fake, ElectionTimeout: time.Second,
+			Store: fake, Maintainer: fake,
 		})
 		leader, get := fake.Standing(), &pb.RangeRequest{Key: []byte("a")}
 		needy := metadata.AppendToOutgoingContext(t.Context(),

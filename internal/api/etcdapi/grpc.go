@@ -31,7 +31,7 @@ const (
 
 // NewServer makes a server with all services. The caller has to call Serve and Stop.
 func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
-	admitter := newAdmitter(a.maint, a.limiters, a.draining, a.electionTimeout)
+	admitter := newAdmitter(a.maint, a.limiters, a.draining, a.timers)
 	admitter.users = a.users
 	server := grpcserver.New(grpcserver.Options{
 		Codec:           codec{traffic: &a.metrics.compat.traffic},

@@ -62,7 +62,7 @@ const askRevisionTimeout = 250 * time.Millisecond
 // shards of which it has no replica, and scripts compact at the revision of any member's
 // status.
 func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
-	ctx, cancel := context.WithTimeout(ctx, askRevisionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.api.timers.Beyond(askRevisionTimeout))
 	defer cancel()
 	rev, _ := s.api.currentRevision(ctx)
 	return rev

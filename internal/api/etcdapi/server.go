@@ -14,6 +14,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/admission"
@@ -44,9 +45,9 @@ type Options struct {
 	// RequestTimeout bounds requests that the services make themselves; 0 is 5 s. The
 	// store applies its own timeout to KV and Lease calls.
 	RequestTimeout time.Duration
-	// ElectionTimeout is about how long an election takes; 0 is 1 s. Streams that
-	// require a leader end after three times that without one.
-	ElectionTimeout time.Duration
+	// Timers are the node's; nil is the defaults. Streams that require a leader end after three
+	// elections without one.
+	Timers *timing.Timers
 	// ProgressInterval is how often a watch without events gets a progress
 	// notification, if it asked for them; 0 is etcd's 10 minutes.
 	ProgressInterval time.Duration
@@ -65,7 +66,6 @@ type Options struct {
 
 const (
 	requestTimeoutDefault   = 5 * time.Second
-	electionTimeoutDefault  = time.Second
 	progressIntervalDefault = 10 * time.Minute
 )
 
@@ -78,7 +78,7 @@ type API struct {
 	log              *slog.Logger
 	limits           kv.Limits
 	requestTimeout   time.Duration
-	electionTimeout  time.Duration
+	timers           *timing.Timers
 	progressInterval time.Duration
 	snapshotDir      string
 	cluster          *clusterServer
@@ -95,7 +95,6 @@ func New(opts Options) *API {
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
 	opts.RequestTimeout = cmp.Or(opts.RequestTimeout, requestTimeoutDefault)
-	opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, electionTimeoutDefault)
 	if opts.Registry == nil {
 		opts.Registry = prometheus.NewRegistry()
 	}
@@ -103,7 +102,7 @@ func New(opts Options) *API {
 	a := &API{
 		store: opts.Store, maint: opts.Maintainer, users: opts.Users, log: opts.Logger,
 		limits: opts.Limits, meter: opts.Meter,
-		requestTimeout: opts.RequestTimeout, electionTimeout: opts.ElectionTimeout,
+		requestTimeout: opts.RequestTimeout, timers: opts.Timers,
 		progressInterval: max(opts.ProgressInterval, progressIntervalMin),
 		snapshotDir:      opts.SnapshotDir,
 		metrics:          newMetrics(opts.Registry),

@@ -187,6 +187,10 @@ func (f flags) service() {
 			"memory needs --durability memory")
 	f.add(&f.c.StopWait, "stop-wait", "after SIGTERM, keep serving for up to this long while a\n"+
 		"shard needs this node for its quorum")
+	f.add(&f.c.Timers.Election, "election-timeout",
+		"time without a leader until an election. Make it five times\n"+
+			"the longest round trip plus the longest disk sync")
+	f.add(&f.c.Timers.Heartbeat, "heartbeat-interval", "maximum time between a leader's heartbeats")
 	f.add(&f.c.RequestTimeout, "request-timeout",
 		"maximum time of a request; one that takes longer fails")
 	term.AddSize(f.cmd.Flags(), &f.c.RequestBytesMax, "max-request-bytes", f.c.RequestBytesMax,

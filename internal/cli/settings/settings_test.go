@@ -96,6 +96,7 @@ func TestEverySettingIsAFlagAVariableAndALine(t *testing.T) {
 		"quota-backend-bytes": "5000000000", "watch-progress-notify-interval": "3s",
 		"max-concurrent-streams": "100", "grpc-keepalive-min-time": "2s",
 		"grpc-keepalive-interval": "3m", "grpc-keepalive-timeout": "0",
+		"election-timeout": "3s", "heartbeat-interval": "50ms",
 		"max-txn-ops": "9", "pprof": "true", "log-level": "warn", "log-format": "json",
 	}
 	cmd := &cobra.Command{}

@@ -79,8 +79,6 @@ var otherNames = foldedNames(map[string]suggestion{
 	},
 	"peer-client-cert-auth": {instead: "nodes always show a certificate; leave it out"},
 	"peer-auto-tls":         {instead: "miruvor cert makes certificates for --peer-ca-file"},
-	"heartbeat-interval":    {instead: notNeeds},
-	"election-timeout":      {instead: notNeeds},
 	"snapshot-count":        {instead: notNeeds},
 	"max-snapshots":         {instead: notNeeds},
 	"max-wals":              {instead: notNeeds},

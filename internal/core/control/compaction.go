@@ -2,10 +2,10 @@ package control
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -78,7 +78,7 @@ const (
 
 // floorTimeout bounds a request to raise a shard's floor. The next one has the newest
 // floor.
-const floorTimeout = wire.Instant(time.Second)
+const floorTimeout = timing.Commit
 
 // serve queues a compaction of the cluster.
 func (c *compaction) serve(now wire.Instant, from replica.Origin, rev kv.Revision) {

@@ -3,6 +3,7 @@ package control
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
@@ -16,7 +17,7 @@ type handover struct {
 
 const (
 	// handoverWait is how long a transfer waits at most: a shard of the lease may be down.
-	handoverWait = wire.Instant(250 * time.Millisecond)
+	handoverWait = timing.Commit / 4
 	// handoverGap is the time without a question after which the transfer is no longer wanted.
 	handoverGap = wire.Instant(200 * time.Millisecond)
 )
@@ -32,7 +33,7 @@ func (l *lessor) mayHandOver(now wire.Instant) bool {
 	if !h.isWanted(now) {
 		h.since = now
 	}
-	if h.askedAt = now; now >= h.since+handoverWait {
+	if h.askedAt = now; now >= h.since+l.plane.cfg.Timers.Of(handoverWait) {
 		return true
 	}
 	for _, e := range l.ending {

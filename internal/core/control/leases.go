@@ -205,7 +205,12 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 }
 
 func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
-	// A follower needs all leases of its source.
+	// A follower needs all leases of its source, as they are.
+	least := l.plane.cfg.Timers.Settings().LeaseTTLMin()
+	if !l.mode.Replays() && e.req.TTL < least {
+		e.req = new(*e.req)
+		e.req.TTL = least
+	}
 	if !l.mode.Replays() && sys.Alarms().Refuse(now, e.from, 0, l.plane.cfg.Output) {
 		return
 	}
@@ -377,7 +382,7 @@ func (l *lessor) tick(now wire.Instant) {
 		return
 	}
 	l.adaptToMode(now, sys)
-	for _, id := range l.Advance(now) {
+	for _, id := range l.Advance(now, sys.LeaseRecords().Batch()) {
 		l.revoke(now, id)
 	}
 	l.answerListers(now, sys)

@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -17,6 +18,7 @@ type Config struct {
 	// Tenant is the one that the plane serves. That is also the ID of its system shard.
 	Tenant         kv.ShardID
 	RequestTimeout time.Duration
+	Timers         *timing.Timers
 	// Window is how many revisions the log reserves ahead of the last assigned one.
 	Window         oracle.Window
 	AutoCompaction AutoCompaction

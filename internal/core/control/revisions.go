@@ -1,10 +1,9 @@
 package control
 
 import (
-	"time"
-
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -25,7 +24,7 @@ func (r *revisionRequest) needs(last kv.Revision) kv.Revision {
 const revisionRequestsMax = 4096
 
 // requestTimeout is how long a client of the oracle waits before it asks again.
-const requestTimeout = wire.Instant(300 * time.Millisecond)
+const requestTimeout = timing.RoundTrip
 
 // takeMax bounds the revisions of one request.
 const takeMax = 100_000
@@ -120,7 +119,7 @@ func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 	fenced := !sys.Mode().Mode.TakesWrites()
 	for len(p.requests) > 0 {
 		e := p.requests[0]
-		if now-e.since > requestTimeout { // the client notices by its next request
+		if now-e.since > p.cfg.Timers.Of(requestTimeout) { // the client asks again
 			p.requests = p.requests[1:]
 			continue
 		}
@@ -172,7 +171,7 @@ func (p *Plane) refuseRevisions(sys *replica.Replica) {
 
 // resumeAfter is how long a released oracle waits for the leadership transfer to begin. It
 // continues after that, or once Raft has given up the transfer and no other try follows.
-const resumeAfter = wire.Instant(2 * time.Second)
+const resumeAfter = 2 * timing.Commit
 
 // moveOracle transfers the leadership of the system shard to its preferred node. The
 // oracle first commits its last assigned revision as the mark, so that the next oracle
@@ -182,7 +181,8 @@ func (p *Plane) moveOracle(now wire.Instant) {
 	switch {
 	case sys == nil || !sys.Leading():
 	case p.releasedAt != 0 && !sys.Members().TransferInProgress() &&
-		(p.offered && !sys.Members().WantsTransfer() || now-p.releasedAt > resumeAfter):
+		(p.offered && !sys.Members().WantsTransfer() ||
+			now-p.releasedAt > p.cfg.Timers.Of(resumeAfter)):
 		p.offered = false
 		p.resumeOracle(now, sys)
 	default:

@@ -152,7 +152,7 @@ func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 	}
 	// The record of a lease that begins no longer changes. It has the parents of shards that
 	// were split off since.
-	for _, e := range l.queue.start(now, logged) {
+	for _, e := range l.queue.start(now, logged, l.plane.cfg.Timers) {
 		if len(l.queue.silent) == 0 || !l.queue.holdBack(e, l.shardsOf(e.id)) {
 			l.enterStep(now, e, e.step)
 		}

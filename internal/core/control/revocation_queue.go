@@ -2,8 +2,8 @@ package control
 
 import (
 	"slices"
-	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -32,7 +32,7 @@ const (
 	// revocationsMax bounds the running first attempts and, separately, the running retries. A
 	// first attempt no longer counts once its shards have been silent for slowStep.
 	revocationsMax = 128
-	slowStep       = wire.Instant(time.Second)
+	slowStep       = timing.Commit
 	// deletedKeysMax bounds deletedKeys, since a shard evaluates at once all that arrives. A
 	// single transaction may exceed it.
 	deletedKeysMax = 5000
@@ -40,13 +40,15 @@ const (
 
 // start moves revocations to running while there is room, and returns them. logged is the
 // last batch that is applied.
-func (q *revocationQueue) start(now wire.Instant, logged uint64) []*revocation {
+func (q *revocationQueue) start(
+	now wire.Instant, logged uint64, timers *timing.Timers,
+) []*revocation {
 	first, again := revocationsMax, revocationsMax
 	for _, e := range q.running {
 		switch {
 		case e.retryAt != 0:
 			again--
-		case e.open == 0 || now < e.since+slowStep:
+		case e.open == 0 || now < e.since+timers.Of(slowStep):
 			first--
 		}
 	}

@@ -14,8 +14,9 @@ import (
 const advanceMax = 5000
 
 // Advance starts revoking expired leases, which it returns in order, and checkpoints the
-// others that are due. It handles at most advanceMax; the next call continues.
-func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
+// others that are due. It handles at most advanceMax; the next call continues. applied is the last
+// batch that is applied.
+func (l *Lessor) Advance(now wire.Instant, applied uint64) (expired []kv.LeaseID) {
 	for n := 0; n < advanceMax && len(l.events) > 0 && l.events[0].at <= now; n++ {
 		h := l.events[0].lease
 		switch {
@@ -29,6 +30,9 @@ func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 			l.Revoke(now, h.id)
 			expired = append(expired, h.id)
 			continue
+		case h.checkpoint <= now && h.batch > applied:
+			// A renewal may wait for that batch. With a slow log it would never catch up.
+			h.checkpoint = after(now, h.interval())
 		case h.checkpoint <= now:
 			h.left = time.Duration(h.deadline - now)
 			h.checkpoint = after(now, h.interval())

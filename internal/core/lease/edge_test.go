@@ -32,10 +32,10 @@ func TestLoadingTakesNoTimeFromLeases(t *testing.T) {
 	l.Load(0, 7, &keyspace.LeaseRecord{GrantID: 1, TTLSeconds: 2, LeftMillis: 2000})
 	l.Delay(8 * time.Second)
 	deadline := wire.Instant(10 * time.Second)
-	if expired := l.Advance(deadline - 1); len(expired) > 0 {
+	if expired := l.Advance(deadline-1, allApplied); len(expired) > 0 {
 		t.Error("it expires early")
 	}
-	if expired := l.Advance(deadline); len(expired) != 1 {
+	if expired := l.Advance(deadline, allApplied); len(expired) != 1 {
 		t.Error("it does not expire")
 	}
 }
@@ -94,4 +94,19 @@ func TestFirstFutureAfterRecovery(t *testing.T) {
 	expectLogged(5)
 	l.Adopt(0, 7, 1)
 	expectLogged(0)
+}
+
+// allApplied is the last applied batch of a log that takes no time.
+const allApplied = ^uint64(0)
+
+func TestRenewalCatchesUpWithASlowLog(t *testing.T) {
+	const commit = wire.Instant(3 * time.Second)
+	var l Lessor
+	l.Lead(1)
+	granted, _ := l.Grant(0, 7, 10)
+	l.Take()
+	l.Advance(commit, granted-1)
+	if batch := l.Extend(commit, 7); batch != granted {
+		t.Errorf("once batch %d is applied, the answer waits for %d", granted, batch)
+	}
 }

@@ -110,7 +110,7 @@ func (s *story) wait(out *strings.Builder) {
 	const step = wire.Instant(100 * time.Millisecond)
 	for end := s.now + wire.Instant(seconds*float64(time.Second)); s.now < end; {
 		s.now += step
-		if expired := s.lessor.Advance(s.now); len(expired) > 0 {
+		if expired := s.lessor.Advance(s.now, allApplied); len(expired) > 0 {
 			fmt.Fprintf(out, "at %v expired %v\n", time.Duration(s.now), expired)
 		}
 		s.take(out)
@@ -223,7 +223,7 @@ func (p *promises) step() {
 		}
 	case n < 60:
 		p.now += wire.Instant(p.rng.Int64N(int64(time.Second)))
-		for _, id := range p.lessor.Advance(p.now) {
+		for _, id := range p.lessor.Advance(p.now, allApplied) {
 			if p.now < p.until[id] {
 				p.t.Fatalf("lease %d ends at %v, but is to live until %v", id,
 					time.Duration(p.now), time.Duration(p.until[id]))

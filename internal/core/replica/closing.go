@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -62,7 +63,7 @@ func (c *Closing) closeWanted(now wire.Instant) {
 // askQuorum asks a quorum to confirm the leadership, if the lease is not held or not
 // used. confirmed follows.
 func (c *Closing) askQuorum(now wire.Instant, want kv.Revision) {
-	if c.confirm != nil && now-c.confirm.since < pollHold {
+	if c.confirm != nil && now-c.confirm.since < c.timeout(timing.Commit) {
 		return
 	}
 	c.confirm = &read{seq: c.nextSeq(), since: now, at: want, closes: true}
@@ -112,7 +113,7 @@ func (c *Closing) committed(wire.Instant, *Output) {
 // tick refuses the requests that have waited too long, so that their senders retry.
 func (c *Closing) tick(now wire.Instant, out *Output) {
 	c.waiting = slices.DeleteFunc(c.waiting, func(q closeRequest) bool {
-		if now-q.since < pollHold {
+		if now-q.since < c.timeout(timing.Commit) {
 			return false
 		}
 		c.answer(q.origin, &wire.Response{Code: wire.CodeRetry}, out)

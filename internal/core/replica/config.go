@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -21,22 +22,18 @@ type ReadMode uint8
 
 const (
 	// ReadLease relies on the leader lease, and so on clocks that drift less than
-	// Timing.Drift allows.
+	// timing.LessDrift allows.
 	ReadLease ReadMode = iota
 	// ReadQuorum asks a quorum for each batch of reads, and relies on no clock.
 	ReadQuorum
 )
 
-// Timing has a replica's intervals. Lease must be shorter than ElectionTicks ticks: the
-// lease has to end before another leader can be elected.
+// Timing has a replica's intervals.
 type Timing struct {
-	// ElectionTicks is after how many ticks without a leader a follower campaigns (up
-	// to twice as many, at random). HeartbeatTicks is the number of ticks between
-	// heartbeats.
-	ElectionTicks, HeartbeatTicks int
-	// Lease is how long a voter that acknowledged a heartbeat refuses to vote. The
-	// leader counts on Lease minus Drift, since its clock may be the slower one.
-	Lease, Drift time.Duration
+	*timing.Timers
+	// ElectionTicks is after how many of Raft's ticks without a leader a follower campaigns (up
+	// to twice as many, at random). Only tests raise it.
+	ElectionTicks int
 	// RequestTimeout is how long a request may wait here.
 	RequestTimeout time.Duration
 	// KeepOutcomes is how long the primary shard of a transaction keeps its outcome:
@@ -155,13 +152,11 @@ func BoundsFor(bytes int) Bounds {
 	return b
 }
 
-// DefaultTiming returns the intervals of a real node, whose ticks are 50 ms apart.
+// DefaultTiming returns the intervals of a node with the default settings.
 func DefaultTiming() Timing {
 	return Timing{
-		ElectionTicks: 12, HeartbeatTicks: 2,
-		Lease: 500 * time.Millisecond, Drift: 50 * time.Millisecond,
-		RequestTimeout: 5 * time.Second, KeepOutcomes: 50 * time.Second,
-		IdleAfter: 2 * time.Second,
+		ElectionTicks: timing.ElectionTicks, RequestTimeout: timing.RequestTimeoutDefault,
+		KeepOutcomes: 10 * timing.RequestTimeoutDefault, IdleAfter: 2 * time.Second,
 	}
 }
 

@@ -51,6 +51,7 @@ type group struct {
 	role        role
 	reshaping   reshaping
 	leaderLease leaderLease
+	clock       raftClock
 
 	// backlogs has what followers last told this leader of their background work.
 	backlogs map[kv.ReplicaID]wire.Backlog

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -55,11 +56,11 @@ func (i *Idling) tick(now wire.Instant, _ *Output) {
 func (i *Idling) stepDown(*Output) { i.on, i.agreed = false, nil }
 
 func (i *Idling) canBegin(now wire.Instant) bool {
-	after := wire.Instant(i.cfg.Timing.IdleAfter)
+	after := i.timeout(timing.Timeout(i.cfg.Timing.IdleAfter))
 	if i.role.crowded {
-		after = min(after, wire.Instant(i.cfg.Timing.Lease/2))
+		after = min(after, i.timeout(timing.Silence/2))
 	}
-	return after != 0 && now >= i.usedAt+after && now < i.leaseEnd() && i.canServe() &&
+	return after != 0 && now >= i.usedAt+after && i.hearsQuorum(now) && i.canServe() &&
 		!i.hasOracle() &&
 		i.members.isSettled() && i.followersAgree(now-after) && !i.isPending() &&
 		!i.decisions.isOld(now)
@@ -118,7 +119,7 @@ func (i *Idling) end(now wire.Instant) {
 		return
 	}
 	i.on = false
-	stalled := now-i.tickedAt > wire.Instant(i.cfg.Timing.Lease/2)
+	stalled := now-i.tickedAt > i.timeout(timing.Silence/2)
 	if !i.HearsLeader(now) && !stalled && !i.role.crowded {
 		for range i.cfg.Timing.ElectionTicks {
 			i.raft.Tick()
@@ -146,7 +147,7 @@ func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool
 	case i.role.leader && (i.mustProbe(now) || i.askedAt >= i.tickedAt && i.isPending()):
 		i.use(now)
 		return false
-	case i.role.leader && (now >= i.leaseEnd() && !i.role.crowded || i.decisions.isOld(now)),
+	case i.role.leader && (!i.hearsQuorum(now) && !i.role.crowded || i.decisions.isOld(now)),
 		!i.HearsLeader(now):
 		i.end(now)
 		return false
@@ -215,7 +216,7 @@ func (i *Idling) Receive(now wire.Instant, from kv.NodeID, h *wire.Heartbeat) bo
 		return false
 	}
 	i.on = true
-	i.leaderLease.promise(now, i.cfg.Timing.Lease)
+	i.promise(now, timing.LeaseMax)
 	i.close(h.Closed)
 	return true
 }

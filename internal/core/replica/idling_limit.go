@@ -32,7 +32,7 @@ func (i *Idling) IsOutOfTouch(now wire.Instant) bool {
 	case i.on || i.cfg.Shard == kv.SystemShard:
 		return false
 	case i.role.leader:
-		return i.members.ticks > i.cfg.Timing.ElectionTicks && now >= i.leaseEnd() &&
+		return i.members.ticks > i.electionTicks() && !i.hearsQuorum(now) &&
 			!i.leaderLease.disabled && !i.isPending()
 	}
 	return !i.HearsLeader(now) && !i.closing.reads.pending()

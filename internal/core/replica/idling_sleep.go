@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -53,5 +54,5 @@ func (i *Idling) Resume(tickedAt, heardAt wire.Instant, closed kv.Revision) {
 		i.members.now = tickedAt
 		return
 	}
-	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
+	i.promise(heardAt, timing.LeaseMax)
 }

@@ -2,12 +2,14 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -15,12 +17,13 @@ import (
 // leaderLease has both sides of the leader lease. It is modelled on YugabyteDB's, and
 // unlike Raft's own it uses clocks.
 //
-// The leader: each heartbeat has its send time, which followers return. Once a quorum
-// has returned times, none of these voters votes for another before the oldest of the
-// times plus Lease has passed on the voter's clock. So the leader holds the lease until
-// then, minus Drift, on its own clock. The voter: for Lease after a heartbeat, and
-// after a restart, it refuses to vote. Before a transfer the leader gives up its lease
-// for the rest of the term, so the new leader may be elected in spite of the promises.
+// The leader: each heartbeat has its send time, which followers return, and the length of the
+// lease. Once a quorum has returned times, none of these voters votes for another before the
+// oldest of the times plus that length has passed on the voter's clock. So the leader holds the
+// lease until then, less the drift, on its own clock. The voter: it refuses to vote for as long as
+// the heartbeat says, whatever its own settings are, and for timing.LeaseMax after a restart.
+// Before a transfer the leader gives up its lease for the rest of the term, so the new leader may
+// be elected in spite of the promises.
 type leaderLease struct {
 	// acks has the newest send time that each replica returned in this term.
 	acks map[kv.ReplicaID]wire.Instant
@@ -28,29 +31,35 @@ type leaderLease struct {
 	roundTrips map[kv.ReplicaID]wire.Instant
 	// disabled means that a transfer was started in this term.
 	disabled bool
-	// promised is the time until which this replica refuses to vote.
-	promised wire.Instant
+	// promised is the time until which this replica refuses to vote. hearsUntil is when its leader
+	// counts as silent, which is later if the election timeout is long.
+	promised, hearsUntil wire.Instant
+	// asked is the length of the last promise, askedIn its term.
+	asked   time.Duration
+	askedIn uint64
 	// stamps has the send times of the last heartbeats, to return.
 	stamps map[kv.ReplicaID]wire.Instant
 }
 
-// renewPromise handles the send time of a heartbeat: this replica refuses to vote for a
-// while.
-func (l *leaderLease) renewPromise(
-	now wire.Instant, from kv.ReplicaID, s wire.Instant, d time.Duration,
-) {
-	if s == 0 {
+// renewPromise handles the send time and the lease of a heartbeat.
+func (g *group) renewPromise(now wire.Instant, from kv.ReplicaID, m *wire.Raft) {
+	if m.Stamp == 0 {
 		return
 	}
+	l := &g.leaderLease
 	if l.stamps == nil {
 		l.stamps = map[kv.ReplicaID]wire.Instant{}
 	}
-	l.stamps[from] = s
-	l.promise(now, d)
+	l.stamps[from] = m.Stamp
+	g.promise(now, cmp.Or(time.Duration(m.Lease), timing.LeaseMax))
 }
 
-func (l *leaderLease) promise(now wire.Instant, d time.Duration) {
-	l.promised = max(l.promised, now+wire.Instant(d))
+// promise makes this replica refuse to vote for a time.
+func (g *group) promise(now wire.Instant, lease time.Duration) {
+	l := &g.leaderLease
+	l.asked, l.askedIn = lease, g.role.term
+	l.promised = max(l.promised, now+wire.Instant(lease))
+	l.hearsUntil = max(l.hearsUntil, now+wire.Instant(timing.LeaseOf(g.electionTimeout())))
 }
 
 // acked handles a send time that a replica returned.
@@ -78,6 +87,18 @@ func (l *leaderLease) lead() {
 
 // leaseEnd returns the time until which this leader holds the lease.
 func (g *group) leaseEnd() wire.Instant {
+	return g.afterQuorum(wire.Instant(g.cfg.Timing.Settings().Lease()))
+}
+
+// hearsQuorum reports whether a quorum has answered this leader lately. At a distance it does so
+// without a lease.
+func (g *group) hearsQuorum(now wire.Instant) bool {
+	return now < g.afterQuorum(g.timeout(timing.Silence))
+}
+
+// afterQuorum returns when a span of time ends, less the drift, that began with the last heartbeat
+// that a quorum has answered. It returns 0 once a transfer was started.
+func (g *group) afterQuorum(span wire.Instant) wire.Instant {
 	if g.leaderLease.disabled {
 		return 0
 	}
@@ -98,7 +119,7 @@ func (g *group) leaseEnd() wire.Instant {
 	if oldest == 0 {
 		return 0
 	}
-	return oldest + wire.Instant(g.cfg.Timing.Lease-g.cfg.Timing.Drift)
+	return oldest + timing.LessDrift(span)
 }
 
 // HoldsLease reports whether no other replica can lead at now, if clocks drift no more
@@ -107,10 +128,9 @@ func (g *group) HoldsLease(now wire.Instant) bool {
 	return g.role.serving && g.cfg.ReadMode == ReadLease && now < g.leaseEnd()
 }
 
-// HearsLeader reports whether this replica leads, or has had a heartbeat within the lease's
-// duration.
+// HearsLeader reports whether this replica leads, or has had a heartbeat lately.
 func (g *group) HearsLeader(now wire.Instant) bool {
-	return g.role.leader || now < g.leaderLease.promised
+	return g.role.leader || now < g.leaderLease.hearsUntil
 }
 
 // refuseVote reports whether a promise forbids to vote in a message's election. The
@@ -123,9 +143,8 @@ func (g *group) refuseVote(now wire.Instant, m *raftpb.Message) bool {
 // campaignTransfer is the context by which Raft marks the election after a transfer.
 var campaignTransfer = []byte("CampaignTransfer")
 
-// responsive reports whether a replica acknowledged a heartbeat within the lease's
-// duration.
+// responsive reports whether a replica acknowledged a heartbeat lately.
 func (g *group) responsive(now wire.Instant, id kv.ReplicaID) bool {
 	stamp := g.leaderLease.acks[id]
-	return stamp != 0 && now-stamp < wire.Instant(g.cfg.Timing.Lease)
+	return stamp != 0 && now-stamp < g.timeout(timing.Silence)
 }

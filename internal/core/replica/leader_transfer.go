@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -65,7 +66,7 @@ func (m *Members) postponeOffer(now wire.Instant, offer *raftpb.Message) bool {
 	if m.hasAppliedAll() {
 		return false
 	}
-	m.offer = postponedOffer{offer, now + wire.Instant(m.cfg.Timing.Lease)}
+	m.offer = postponedOffer{offer, now + wire.Instant(timing.LeaseOf(m.electionTimeout()))}
 	return true
 }
 
@@ -128,7 +129,7 @@ func (m *Members) leadsNoWorse(a, b kv.ReplicaID) bool {
 
 // stalledAfter is how long a replica may take to save what a majority has saved. After that its
 // disk counts as failing.
-const stalledAfter = wire.Instant(time.Second)
+const stalledAfter = timing.Commit
 
 // leaveIfStalled transfers the leadership if this leader's disk hangs, and those of a majority
 // work. It still sends heartbeats, so no follower would campaign, but it can't apply or answer
@@ -137,7 +138,8 @@ const stalledAfter = wire.Instant(time.Second)
 // It does not wait for the oracle to stop, which takes a write. The next one leaves a gap, as after
 // a crash.
 func (m *Members) leaveIfStalled(now wire.Instant) bool {
-	if m.unsaved.measure(now, m.raft.BasicStatus().GetCommit(), m.lastIndex()) < stalledAfter {
+	commit := m.raft.BasicStatus().GetCommit()
+	if m.unsaved.measure(now, commit, m.lastIndex()) < m.timeout(stalledAfter) {
 		return false
 	}
 	// It applies nothing, so it does not learn that a leaving replica is removed.
@@ -192,7 +194,7 @@ func (m *Members) watchPreferred(now wire.Instant) {
 		s.note(now, true)
 	case m.responsive(now, preferred.ID):
 		commit := m.raft.BasicStatus().GetCommit()
-		stalled := s.unsaved.measure(now, commit, m.match(preferred.ID)) >= stalledAfter
+		stalled := s.unsaved.measure(now, commit, m.match(preferred.ID)) >= m.timeout(stalledAfter)
 		// A node that has handed over may yet stop, and one that is back has yet to catch up. That
 		// is all one failure.
 		goesOn := s.missing && (m.isNewLeader() || !m.caughtUp(now, preferred.ID))

@@ -220,8 +220,7 @@ func (m *Members) caughtUp(now wire.Instant, id kv.ReplicaID) bool {
 
 // silent reports whether this leader has waited long enough for a replica to answer.
 func (m *Members) silent(id kv.ReplicaID) bool {
-	return id != m.id && m.ticks > m.cfg.Timing.ElectionTicks &&
-		!m.responsive(m.now, id)
+	return id != m.id && m.ticks > m.electionTicks() && !m.responsive(m.now, id)
 }
 
 // match returns the last index that a replica is known to have saved.
@@ -252,7 +251,7 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 	m.transferIfReady(now, to)
 }
 
-func (m *Members) isNewLeader() bool { return m.ticks < 5*m.cfg.Timing.ElectionTicks }
+func (m *Members) isNewLeader() bool { return m.ticks < 5*m.electionTicks() }
 
 // transferIfReady transfers the leadership to a voter that has caught up, and counted its keys.
 // For a system shard it sets wantsTransfer instead, because the control plane prepares first.

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -53,7 +54,7 @@ func (m *Members) committed(now wire.Instant, _ *Output) {
 }
 
 func (m *Members) noteApplied(now wire.Instant) {
-	m.catchUp.applied(now, m.state.applied.Index, m.cfg.Timing.Lease)
+	m.catchUp.applied(now, m.state.applied.Index, m.cfg.Timing.Duration(timing.Silence))
 }
 
 // Joining reports whether this replica is incomplete of the shard yet: it has not

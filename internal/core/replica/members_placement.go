@@ -2,11 +2,11 @@ package replica
 
 import (
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -177,7 +177,7 @@ func (m *Members) ChangeSaved() bool { return m.change.saved >= m.change.applied
 
 // leaveTimeout is how long a leader tries to transfer its leadership before it may choose
 // another node.
-const leaveTimeout = wire.Instant(5 * time.Second)
+const leaveTimeout = 5 * timing.Commit
 
 // leave transfers the leadership if this node should no longer have a replica: the next
 // leader removes it.
@@ -195,11 +195,11 @@ func (m *Members) leave(now wire.Instant) {
 	if m.leavingTicks++; ok && m.stays(chosen) && m.caughtUp(now, chosen.ID) {
 		if m.leadsNoWorse(chosen.ID, to.ID) {
 			to = chosen
-		} else if m.leavingTicks < m.cfg.Timing.ElectionTicks {
+		} else if m.leavingTicks < m.electionTicks() {
 			return
 		}
 	}
-	m.requested = transferRequest{to.Node, now + leaveTimeout}
+	m.requested = transferRequest{to.Node, now + m.timeout(leaveTimeout)}
 }
 
 func (m *Members) stays(rep placement.Replica) bool { return !m.isLeaving(&rep) }

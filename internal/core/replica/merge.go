@@ -3,12 +3,12 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -115,11 +115,11 @@ type mergeProposal struct {
 }
 
 // mergeAgain is the time after which an entry without effect is proposed again.
-const mergeAgain = wire.Instant(100 * time.Millisecond)
+const mergeAgain = timing.Commit / 10
 
 // isDue reports whether an entry may be proposed.
-func (p *mergeProposal) isDue(now wire.Instant, m *mergeRecord) bool {
-	return p.step != m.step || p.number != m.number || now >= p.at+mergeAgain
+func (p *mergeProposal) isDue(now wire.Instant, m *mergeRecord, t *Timing) bool {
+	return p.step != m.step || p.number != m.number || now >= p.at+t.Of(mergeAgain)
 }
 
 // takenKey is the key of the target's note that it has the keys of a source on the same

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
@@ -43,7 +44,7 @@ type sourceTerm struct {
 const (
 	// mergeMax is how long a merge may take until the keys are given. Meanwhile no
 	// replica can be replaced.
-	mergeMax = wire.Instant(5 * time.Second)
+	mergeMax = 5 * timing.Commit
 	// reportPause is the time between a node's reports that it has the keys.
 	reportPause = wire.Instant(time.Second)
 )
@@ -110,7 +111,8 @@ func (v *MergeSource) callOff(now wire.Instant, out *Output) {
 func (v *MergeSource) begin(now wire.Instant, out *Output) {
 	t := &v.term
 	switch {
-	case t.open && now > t.since+mergeMax, t.ready && t.epoch != v.state.desc.MemberEpoch:
+	case t.open && now > t.since+v.timeout(mergeMax),
+		t.ready && t.epoch != v.state.desc.MemberEpoch:
 		v.propose(now, mergeRecord{step: mergeGiveUp})
 	case !t.ready && !v.members.isWhole(now):
 	case !t.ready:
@@ -129,17 +131,17 @@ func (v *MergeSource) begin(now wire.Instant, out *Output) {
 func (v *MergeSource) give(now wire.Instant, out *Output) {
 	t := &v.term
 	switch pause := v.role.pause; {
-	case pause == notPaused && now > t.since+mergeMax:
+	case pause == notPaused && now > t.since+v.timeout(mergeMax):
 		v.propose(now, mergeRecord{step: mergeGiveUp})
 	case pause == notPaused && now >= t.drain.from && v.isReady():
-		t.drain.limit = min(max(2*t.drain.limit, drainMin), drainMax)
+		t.drain.limit = min(max(2*t.drain.limit, v.timeout(drainMin)), v.timeout(drainMax))
 		v.role.pause, t.drain.until = draining, now+t.drain.limit
 	case pause == draining && v.isDrained():
 		if v.proposeEntry(appendMerge(&mergeRecord{step: mergeGive, number: v.planned.Number})) {
 			v.role.pause = frozen
 		}
 	case pause == draining && now >= t.drain.until:
-		v.role.pause, t.drain.from = notPaused, now+drainPause
+		v.role.pause, t.drain.from = notPaused, now+v.timeout(drainPause)
 		v.queue.evaluate(out)
 	}
 }
@@ -169,7 +171,7 @@ func (v *MergeSource) isDrained() bool {
 // propose proposes an entry for the planned merge, unless it has just done so.
 func (v *MergeSource) propose(now wire.Instant, m mergeRecord) {
 	m.number = v.planned.Number
-	if v.term.proposed.isDue(now, &m) && v.proposeEntry(appendMerge(&m)) {
+	if v.term.proposed.isDue(now, &m, &v.cfg.Timing) && v.proposeEntry(appendMerge(&m)) {
 		v.term.proposed = mergeProposal{m.step, m.number, now}
 	}
 }

@@ -100,7 +100,7 @@ func (t *MergeTarget) IsEverywhere() bool {
 
 // propose proposes an entry, unless it has just done so.
 func (t *MergeTarget) propose(now wire.Instant, m mergeRecord) {
-	if t.proposed.isDue(now, &m) && t.proposeEntry(appendMerge(&m)) {
+	if t.proposed.isDue(now, &m, &t.cfg.Timing) && t.proposeEntry(appendMerge(&m)) {
 		t.proposed = mergeProposal{m.step, m.number, now}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -188,6 +189,9 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 		}
 	case raftpb.MsgHeartbeat:
 		msg.Stamp = now
+		if lease := o.cfg.Timing.Settings().Lease(); lease < timing.LeaseMax {
+			msg.Lease = wire.Instant(lease)
+		}
 		if o.role.serving {
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index
 		}

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/miruvor/miruvor/internal/core/readplan"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -16,11 +17,11 @@ import (
 const (
 	// followerReadMax is how long a follower tries to answer a read: longer than it
 	// takes to learn of a commit, and much shorter than clients' timeouts.
-	followerReadMax = wire.Instant(100 * time.Millisecond)
+	followerReadMax = timing.RoundTrip / 3
 	// followerLongReadMax is the same for a read whose answer may be long, unless the follower
 	// itself is slow. Such answers from the leader would fill a slow link, and make the next reads
 	// late too.
-	followerLongReadMax = wire.Instant(750 * time.Millisecond)
+	followerLongReadMax = timing.Commit * 3 / 4
 	// followerReadPause is how long the follower then leaves reads to the leader.
 	followerReadPause = wire.Instant(time.Second)
 )
@@ -141,11 +142,11 @@ func (s *reads) redirectSlow(now wire.Instant, out *Output) {
 	behind := b.unapplied.measure(now, s.raft.BasicStatus().GetCommit(), s.state.applied.Index)
 	s.waiting = slices.DeleteFunc(s.waiting, func(rd *read) bool {
 		switch waited := now - rd.since; {
-		case !rd.plan.OnFollower(), waited <= followerReadMax:
+		case !rd.plan.OnFollower(), waited <= s.timeout(followerReadMax):
 			return false
 		case !readplan.ManyKeys(rd.rng):
 			b.shortUntil = now + followerReadPause
-		case waited > followerLongReadMax, behind >= followerReadMax:
+		case waited > s.timeout(followerLongReadMax), behind >= s.timeout(followerReadMax):
 			b.allUntil = now + followerReadPause
 		case rd.term == s.role.term && s.HearsLeader(now):
 			return false

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -136,7 +137,7 @@ func Open(cfg Config, now wire.Instant) (*Replica, error) {
 	if applied == 0 {
 		r, err := createEmpty(cfg, id, hard)
 		if err == nil {
-			r.leaderLease.promise(now, cfg.Timing.Lease)
+			r.promise(now, timing.LeaseMax)
 		}
 		return r, err
 	}
@@ -146,7 +147,7 @@ func Open(cfg Config, now wire.Instant) (*Replica, error) {
 	}
 	// Committed entries that are not applied yet may add voters.
 	if cfg.Restarted && (st.desc.Voters() > 1 || hard.GetCommit() > applied) {
-		r.leaderLease.promise(now, cfg.Timing.Lease)
+		r.promise(now, timing.LeaseMax)
 	}
 	return r, r.start(hard, applied)
 }
@@ -177,7 +178,7 @@ func (r *Replica) start(hard *raftpb.HardState, applied uint64) error {
 	r.raft, err = raft.NewRawNode(&raft.Config{
 		ID:                        uint64(r.id),
 		ElectionTick:              r.cfg.Timing.ElectionTicks,
-		HeartbeatTick:             r.cfg.Timing.HeartbeatTicks,
+		HeartbeatTick:             timing.HeartbeatTicks,
 		Storage:                   &storage{Group: r.cfg.Log, g: r.group, hard: hard},
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
@@ -194,7 +195,7 @@ func (r *Replica) start(hard *raftpb.HardState, applied uint64) error {
 	if err != nil {
 		return fmt.Errorf("shard %v: %w", r.cfg.Shard, err)
 	}
-	r.role.term = hard.GetTerm()
+	r.role.term, r.clock.openedIn = hard.GetTerm(), hard.GetTerm()
 	r.role.savedHard = hardState{
 		term: hard.GetTerm(), vote: hard.GetVote(), commit: hard.GetCommit(),
 	}
@@ -239,7 +240,7 @@ func (r *Replica) leadFirst() error {
 // heartbeats, and the regular work of a leader. It reports whether Ready or background work
 // may have something to do.
 func (r *Replica) Tick(now wire.Instant, out *Output) bool {
-	r.raft.Tick()
+	r.tickRaft()
 	r.postponed = max(0, r.postponed-1)
 	r.snapshots.checkReceivers()
 	r.snapshots.uncacheLog()
@@ -272,7 +273,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 		}
 	case raftpb.MsgHeartbeat:
 		if msg.GetTerm() >= r.role.term {
-			r.leaderLease.renewPromise(now, from, m.Stamp, r.cfg.Timing.Lease)
+			r.renewPromise(now, from, m)
 			r.closed.promised(m.Closed, m.ClosedIndex)
 			if m.ClosedIndex > 0 {
 				r.members.catchUp.heard(now, m.ClosedIndex)

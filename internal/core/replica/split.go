@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -106,11 +106,11 @@ const (
 	copiedPart = 100
 	// drainMin is how long the first attempt to drain may take, and drainMax the
 	// longest. Between two attempts the leader serves requests for drainPause.
-	drainMin   = wire.Instant(50 * time.Millisecond)
-	drainMax   = wire.Instant(2 * time.Second)
-	drainPause = wire.Instant(time.Second)
+	drainMin   = timing.Commit / 20
+	drainMax   = 2 * timing.Commit
+	drainPause = timing.Commit
 	// reportTime is enough for followers to report that they are copying: two heartbeats.
-	reportTime = wire.Instant(200 * time.Millisecond)
+	reportTime = timing.RoundTrip * 2 / 3
 )
 
 // Plan sets the planned split in the cluster's map, nil for none, and the map's number
@@ -298,17 +298,17 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 		}
 	case d.Split == nil:
 	case s.isPreparing():
-		s.drain.from = now + reportTime
+		s.drain.from = now + s.timeout(reportTime)
 	case s.role.pause == notPaused && s.hasCopyingFollower(now):
 	case s.role.pause == notPaused && now >= s.drain.from && s.clearings.len() == 0:
-		s.drain.limit = min(max(2*s.drain.limit, drainMin), drainMax)
+		s.drain.limit = min(max(2*s.drain.limit, s.timeout(drainMin)), s.timeout(drainMax))
 		s.role.pause, s.drain.until = draining, now+s.drain.limit
 	case s.role.pause == draining && len(s.locks.order) == 0 && len(s.queue.evaluated) == 0:
 		if s.proposeEntry(appendDivide(d.Split.Child)) {
 			s.role.pause = frozen
 		}
 	case s.role.pause == draining && now >= s.drain.until:
-		s.role.pause, s.drain.from = notPaused, now+drainPause
+		s.role.pause, s.drain.from = notPaused, now+s.timeout(drainPause)
 		s.queue.evaluate(out)
 	}
 }

@@ -83,7 +83,7 @@ func (d *decisions) isOld(now wire.Instant) bool {
 // shard are large, and their coordinator is its own leader.
 func (d *decisions) keepFor() wire.Instant {
 	if d.cfg.Shard == kv.SystemShard {
-		return 2 * abortAfter
+		return 2 * d.timeout(abortAfter)
 	}
 	return wire.Instant(d.cfg.Timing.KeepOutcomes)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -12,9 +13,9 @@ import (
 const (
 	// abortAfter is how long a coordinator may be silent. Then the primary shard aborts
 	// the transaction, and the other shards ask the primary for the outcome.
-	abortAfter = wire.Instant(time.Second)
+	abortAfter = timing.Commit
 	// askEvery is the interval between two requests to another shard.
-	askEvery = wire.Instant(200 * time.Millisecond)
+	askEvery = timing.Commit / 5
 	// forgetMax bounds the outcomes that one entry deletes.
 	forgetMax = cost.SliceSeeks
 	// Outcomes resent in one tick fill at most 1/resendPart of the other
@@ -22,6 +23,7 @@ const (
 	resendPart = 10
 	// A large outcome counts once more for each resendBytes, and takes resendDelay longer.
 	resendBytes, resendDelay = 16 << 10, wire.Instant(50 * time.Millisecond)
+	resendDelayMax           = 10 * resendDelay
 )
 
 // Ask is a request to the leader of another shard. ReceiveAnswer gets the answer. A
@@ -59,14 +61,14 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 		if h.clear != nil {
 			h.clear.ahead.dropped = false
 		}
-		if h.ended() || h.prepareIndex == 0 || now < h.since+abortAfter+h.transfer {
+		if h.ended() || h.prepareIndex == 0 || now < h.since+r.timeout(abortAfter)+h.transfer {
 			continue
 		}
 		if h.primary == r.cfg.Shard {
 			r.abort(h.txn)
 			continue
 		}
-		if now >= h.asked+askEvery {
+		if now >= h.asked+r.timeout(askEvery) {
 			h.asked = now
 			out.Asks = append(out.Asks, Ask{r.cfg.Shard, h.primary, wire.Request{
 				CheckTxn: &wire.CheckTxn{Txn: h.txn, Shard: r.cfg.Shard},
@@ -84,7 +86,8 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 		if o.since == 0 {
 			o.since = now
 		}
-		if o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.arrival()+askEvery) {
+		if o.unresolved && sent < resendMax &&
+			(o.asked == 0 || now >= o.arrival()+r.timeout(askEvery)) {
 			r.resolveParticipants(now, o, out)
 			sent += 1 + o.bytes()/resendBytes
 		}
@@ -94,7 +97,7 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 
 // arrival returns when the parts that were sent last should have arrived.
 func (o *outcome) arrival() wire.Instant {
-	delay := min(wire.Instant(o.bytes()/resendBytes)*resendDelay, abortAfter/2)
+	delay := min(wire.Instant(o.bytes()/resendBytes)*resendDelay, resendDelayMax)
 	return o.asked + max(delay, wire.TransferTime(o.bytes()))
 }
 
@@ -168,7 +171,7 @@ func (r *recovery) submit(now wire.Instant, from Origin, s *wire.CheckTxn, out *
 	case o != nil:
 		resp = outcomeResponse(o)
 		resp.Outcome.Part = r.storedPart(o, s.Shard)
-	case h == nil || h.since != 0 && now >= h.since+abortAfter+h.transfer:
+	case h == nil || h.since != 0 && now >= h.since+r.timeout(abortAfter)+h.transfer:
 		r.abort(s.Txn)
 	}
 	r.answer(from, resp, out)

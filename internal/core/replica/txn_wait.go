@@ -3,9 +3,9 @@ package replica
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -68,13 +68,13 @@ func (p *prepares) overtakes(w *waiter, stays func(*txnLocks) bool) bool {
 
 // stuckAfter is the age from which locks may stay for any time: their transaction is slow, or
 // needs a node that is down.
-const stuckAfter = wire.Instant(300 * time.Millisecond)
+const stuckAfter = timing.RoundTrip
 
 // skipStuck drops the locks of a batch that conflict with stuck ones, so that only the transactions
 // which need these keys wait. It reports whether the shard has stuck locks.
 func (p *prepares) skipStuck(now wire.Instant, w *waiter, stays func(*txnLocks) bool) (found bool) {
 	for _, h := range p.locks.order {
-		if now < h.lockedAt+stuckAfter || !stays(h) {
+		if now < h.lockedAt+p.timeout(stuckAfter) || !stays(h) {
 			continue
 		}
 		if found = true; h.lockSet().conflicts(w.set) {
@@ -132,13 +132,13 @@ func (p *prepares) retryWaiters(now wire.Instant, out *Output) {
 
 // waiterAlive is how long a Prepare may wait without a message from its coordinator.
 // Others must not wait behind transactions of dead coordinators.
-const waiterAlive = wire.Instant(1500 * time.Millisecond)
+const waiterAlive = timing.Commit * 3 / 2
 
 // tick refuses the Prepares whose coordinators are silent.
 func (p *prepares) tick(now wire.Instant, out *Output) {
 	p.dropWaiters(func(w *waiter) bool {
 		p.locks.retryDue = p.locks.retryDue || w.req.Batch > 0 // locks may be stuck by now
-		if now < w.since+waiterAlive {
+		if now < w.since+p.timeout(waiterAlive) {
 			return false
 		}
 		p.fail(w.origin, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -36,9 +37,9 @@ type Policy struct {
 	Queued bool
 	// Timeout is how long to wait for a response before resending. It doubles with each
 	// try, up to TimeoutMax. Zero or Once disables it.
-	Timeout, TimeoutMax wire.Instant
+	Timeout, TimeoutMax timing.Timeout
 	// Lifetime is the time from Do until the call ends with CodeTimeout; 0 means never.
-	Lifetime wire.Instant
+	Lifetime timing.Timeout
 	// OneTry passes every failure to Done, without another try.
 	OneTry bool
 	// Probe, with OneTry, distinguishes a slow response from a lost one. It is a no-op
@@ -48,7 +49,7 @@ type Policy struct {
 }
 
 // timeout returns the timeout of a try, counted from 1.
-func (p *Policy) timeout(try int) wire.Instant {
+func (p *Policy) timeout(try int) timing.Timeout {
 	t := p.Timeout
 	for ; try > 1 && t < p.TimeoutMax; try-- {
 		t = min(2*t, p.TimeoutMax)

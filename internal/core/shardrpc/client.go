@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -12,6 +13,8 @@ import (
 // Config holds a client's settings and its owner's callbacks.
 type Config struct {
 	Node kv.NodeID
+	// Timers stretch the timeouts of all calls.
+	Timers *timing.Timers
 	// FirstID seeds the request IDs, which count up from FirstID+1.
 	FirstID uint64
 	// Map is the first shard map. MapChanged, if not nil, is called with each newer
@@ -112,7 +115,7 @@ func (c *Client) send(now wire.Instant, call *Call) {
 	}
 	call.state, call.dueAt = asked, 0
 	if t := call.Policy.timeout(call.tries); t != 0 && !call.Policy.Once {
-		call.dueAt = now + t
+		call.dueAt = now + c.cfg.Timers.Of(t)
 	}
 	req := call.Request
 	if call.probing() {
@@ -331,10 +334,10 @@ func (c *Client) Tick(now wire.Instant) {
 	for _, call := range c.calls {
 		switch life := call.Policy.Lifetime; {
 		case call.state == idle:
-		case life != 0 && now >= call.began+life:
+		case life != 0 && now >= call.began+c.cfg.Timers.Of(life):
 			c.onTimeout(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
-		case call.dueAt == 0 || now < call.dueAt:
+		case call.dueAt == 0 || now < call.dueAt && !c.isSuperseded(call):
 			c.noteDue(call)
 		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
 			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
@@ -350,6 +353,16 @@ func (c *Client) Tick(now wire.Instant) {
 		}
 	}
 	c.sweep()
+}
+
+// isSuperseded reports whether a call that may be repeated waits for a former leader.
+func (c *Client) isSuperseded(call *Call) bool {
+	if p := &call.Policy; call.state != asked || p.OneTry || p.AnyReplica ||
+		call.to != call.lastLeader {
+		return false
+	}
+	leader := c.localLeader(call.Shard)
+	return leader != 0 && leader != call.to
 }
 
 // onTimeout steers the next try away from a node that did not answer.

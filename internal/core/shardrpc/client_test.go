@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -42,11 +43,29 @@ func TestMapIsSoughtOnNodesOfOtherShards(t *testing.T) {
 		asked = append(asked, to)
 	}})
 	c.RefreshMap(0)
-	for now := wire.Instant(0); now < mapLifetime; now += RetryMin {
+	for now := wire.Instant(0); now < wire.Instant(mapLifetime); now += RetryMin {
 		c.Tick(now)
 	}
 	if !slices.Contains(asked, 2) {
 		t.Errorf("only %v are asked", asked)
+	}
+}
+
+// A long election timeout stretches a call's, but a new leader is asked at once.
+func TestReadFollowsTheLeader(t *testing.T) {
+	leader, asked := kv.NodeID(2), []kv.NodeID(nil)
+	c := New(Config{
+		Node: 1, Map: &placement.Map{System: placement.Shard{Nodes: []kv.NodeID{1, 2, 3}}},
+		Timers: timing.New(timing.Settings{Election: 10 * timing.ElectionDefault}),
+		Leader: func(kv.ShardID) kv.NodeID { return leader },
+		Send:   func(_ wire.Instant, to kv.NodeID, _ *wire.Request) { asked = append(asked, to) },
+	})
+	c.Do(0, &Call{Policy: Policy{Timeout: timing.Commit}})
+	c.Do(0, &Call{Policy: Policy{Timeout: timing.Commit, Once: true}})
+	c.Tick(millis(9000))
+	leader = 3
+	if c.Tick(millis(9050)); !slices.Equal(asked, []kv.NodeID{2, 2, 3}) {
+		t.Errorf("%v are asked", asked)
 	}
 }
 
@@ -235,11 +254,11 @@ func (s *story) do(name string, words []string) {
 		case "probe":
 			call.Policy.Probe = &wire.Request{Oracle: &wire.OracleRequest{}}
 		case "timeout":
-			call.Policy.Timeout = millis(s.number(word))
+			call.Policy.Timeout = timing.Timeout(millis(s.number(word)))
 		case "timeout-max":
-			call.Policy.TimeoutMax = millis(s.number(word))
+			call.Policy.TimeoutMax = timing.Timeout(millis(s.number(word)))
 		case "lifetime":
-			call.Policy.Lifetime = millis(s.number(word))
+			call.Policy.Lifetime = timing.Timeout(millis(s.number(word)))
 		default:
 			s.d.Fatalf(s.t, "unknown word %s", word)
 		}

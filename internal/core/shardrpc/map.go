@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -12,8 +13,8 @@ import (
 const (
 	// mapTimeout is how long to wait for a shard map before another node is asked,
 	// mapLifetime the deadline for all tries.
-	mapTimeout  = wire.Instant(300 * time.Millisecond)
-	mapLifetime = wire.Instant(time.Second)
+	mapTimeout  = timing.RoundTrip
+	mapLifetime = timing.Commit
 	// movedPause is the minimum interval between map requests caused by leaderless shards.
 	movedPause = wire.Instant(time.Second)
 )

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -22,6 +23,7 @@ type Config struct {
 	Map    *placement.Map
 	Limits kv.Limits
 	Bounds Bounds
+	Timers *timing.Timers
 	// Began is when this process started, by its own clock. Request IDs contain it, so
 	// that answers to an earlier process are ignored.
 	Began wire.Instant
@@ -64,10 +66,10 @@ func (b *Bounds) ReportBytes() int { return b.QueueBytesMax / 4 }
 const (
 	// pollTimeout is the timeout of a request for events; replicas answer within a
 	// second, with or without events.
-	pollTimeout = wire.Instant(2500 * time.Millisecond)
+	pollTimeout = timing.Commit * 5 / 2
 	// oracleTimeout is the time after which another node is asked for the oracle's
 	// revision.
-	oracleTimeout = wire.Instant(300 * time.Millisecond)
+	oracleTimeout = timing.RoundTrip
 	// checkEvery is how often groups have to reach the current revision, although no
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.

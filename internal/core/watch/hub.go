@@ -95,7 +95,7 @@ func New(cfg Config) *Hub {
 	h.rpc = shardrpc.New(shardrpc.Config{
 		// Each process of the node has its own part of 2^55 IDs.
 		Node: cfg.Node, FirstID: Owner<<56 | mix(uint64(cfg.Began))>>9,
-		Map: cfg.Map, MapChanged: h.mapChanged,
+		Map: cfg.Map, MapChanged: h.mapChanged, Timers: cfg.Timers,
 		Send: func(_ wire.Instant, to kv.NodeID, req *wire.Request) {
 			h.effects.Sends = append(h.effects.Sends, Send{to, req})
 		},

@@ -14,6 +14,8 @@ const (
 	greetingLevel    = 5<<2 | kindUint
 	greetingFounders = 6<<2 | kindUint
 	greetingFork     = 7<<2 | kindBytes
+	greetingStamp    = 8<<2 | kindUint
+	greetingEcho     = 9<<2 | kindUint
 )
 
 func appendGreeting(buf []byte, g *Greeting) []byte {
@@ -24,6 +26,8 @@ func appendGreeting(buf []byte, g *Greeting) []byte {
 	buf = appendUint(buf, greetingLevel, uint64(g.Level))
 	buf = appendUint(buf, greetingFounders, uint64(g.FoundersLevel))
 	buf = appendString(buf, greetingFork, g.Fork)
+	buf = appendUint(buf, greetingStamp, uint64(g.Stamp))
+	buf = appendUint(buf, greetingEcho, uint64(g.Echo))
 	return appendEnd(buf)
 }
 
@@ -45,6 +49,10 @@ func (r *reader) greeting() *Greeting {
 			out.FoundersLevel = Level(r.uintMax(math.MaxUint8))
 		case greetingFork:
 			out.Fork = r.string()
+		case greetingStamp:
+			out.Stamp = Instant(r.uint())
+		case greetingEcho:
+			out.Echo = Instant(r.uint())
 		default:
 			r.skip(tag)
 		}

@@ -39,6 +39,8 @@ type Raft struct {
 	// response returns the same number, which extends the leader's lease. 0 is no
 	// stamp.
 	Stamp Instant
+	// Lease, in a heartbeat, is for how long the follower is not to vote. 0 is the longest.
+	Lease Instant
 	// Closed, in a heartbeat, promises that a replica that has applied up to
 	// ClosedIndex in this term has every write at or below this revision. 0 is no
 	// promise.
@@ -242,6 +244,9 @@ type Greeting struct {
 	FoundersLevel Level
 	// Fork, unless empty, says why the cluster is the later side of a fork. The sender stops.
 	Fork string
+	// Stamp is the sender's time. Echo is the receiver's last Stamp, plus the time since that
+	// arrived. So the receiver's time exceeds it by a round trip. 0 is unknown.
+	Stamp, Echo Instant
 }
 
 // Level says which features a node has. Package feature has the table.

@@ -18,6 +18,7 @@ const (
 	raftIdle        = 7<<2 | kindUint
 	raftCopying     = 8<<2 | kindUint
 	raftCounting    = 9<<2 | kindUint
+	raftLease       = 10<<2 | kindUint
 )
 
 const (
@@ -70,6 +71,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendBool(buf, raftIdle, m.Idle)
 	buf = appendBool(buf, raftCopying, m.Copying)
 	buf = appendBool(buf, raftCounting, m.Counting)
+	buf = appendUint(buf, raftLease, uint64(m.Lease))
 	return appendEnd(buf)
 }
 
@@ -103,6 +105,8 @@ func (r *reader) raft() *Raft {
 			out.Copying = r.bool()
 		case raftCounting:
 			out.Counting = r.bool()
+		case raftLease:
+			out.Lease = Instant(r.uint())
 		default:
 			r.skip(tag)
 		}

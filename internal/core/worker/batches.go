@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -39,7 +40,7 @@ type batch struct {
 
 // A batch waits for a silent shard for batchPatience, plus twice the time that the last one took,
 // up to silentAfter. So a cluster that is only slow still commits.
-const batchPatience = wire.Instant(500 * time.Millisecond)
+const batchPatience = timing.Silence
 
 // errRegroup ends a batch without effect. Its members go back into the queue.
 var errRegroup = errors.New("worker: the batch is given up")
@@ -102,9 +103,9 @@ func (cs *calls) shardsOf(c *call) []kv.ShardID { return txn.ShardsOf(c.req.Txn,
 // isOverdue reports whether a batch has waited too long for a shard. A leader that can't commit
 // still answers heartbeats, but so does one that reads a long range.
 func (b *batch) isOverdue(now wire.Instant, class txn.Class) bool {
-	slack := 2 * b.queue.took
-	return now >= b.heardAt+batchPatience+min(slack, silentAfter) ||
-		class != txn.Ranged && now >= b.askedAt+silentAfter+slack
+	slack, t := 2*b.queue.took, &b.calls.cfg.Timing
+	return now >= b.heardAt+t.Of(batchPatience)+min(slack, t.Of(silentAfter)) ||
+		class != txn.Ranged && now >= b.askedAt+t.Of(silentAfter)+slack
 }
 
 // stalled lets the queue go on without the shards that a batch waits for.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -73,7 +74,7 @@ func (s *heardBundles) receive(
 // tick forgets the bundles whose leaders are silent, or have ended them.
 func (s *heardBundles) tick(now wire.Instant) {
 	s.all = slices.DeleteFunc(s.all, func(b *heardBundle) bool {
-		silent := now >= b.heardAt+wire.Instant(s.idle.cfg.Timing.Lease)
+		silent := now >= b.heardAt+wire.Instant(timing.LeaseMax)
 		if silent {
 			s.end(b)
 			delete(s.byID, b.bundleName)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -122,8 +123,9 @@ func (s *sentBundles) tick(now wire.Instant, allocated kv.Revision) {
 // isLate reports whether a follower has taken no heartbeat yet, or none for so long that the
 // leases are at risk.
 func (b *sentBundle) isLate(now wire.Instant, t *replica.Timing) bool {
+	lease := wire.Instant(timing.LessDrift(t.Settings().Lease()))
 	return slices.ContainsFunc(b.followers, func(f bundleFollower) bool {
-		return f.acked == 0 || now >= f.acked+wire.Instant(t.Lease-t.Drift)*2/3
+		return f.acked == 0 || now >= f.acked+lease*2/3
 	})
 }
 

@@ -5,13 +5,14 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// closeTimeout is how long a leader may take to close a revision. It answers within a
-// second.
-const closeTimeout = wire.Instant(1500 * time.Millisecond)
+// closeTimeout is how long a leader may take to close a revision. It answers within
+// timing.Commit.
+const closeTimeout = timing.Commit * 3 / 2
 
 // closeRequests ask leaders on other nodes to close the revisions for which watches
 // and reads here wait.

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"log/slog"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/oracle"
@@ -10,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -78,10 +78,10 @@ const (
 	retryMax = shardrpc.RetryMax
 	// readTimeout is how long a read waits for an answer before it is sent again. For
 	// a read of keys, it doubles with each try, up to readTimeoutMax.
-	readTimeout    = wire.Instant(time.Second)
+	readTimeout    = timing.Commit
 	readTimeoutMax = 8 * readTimeout
 	// oracleTimeout is the same for requests to the oracle.
-	oracleTimeout = wire.Instant(300 * time.Millisecond)
+	oracleTimeout = timing.RoundTrip
 )
 
 // Request is a client request: exactly one of Txn, Range, Compact, Lease, Alarm, Record

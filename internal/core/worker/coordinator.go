@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -156,17 +157,17 @@ const (
 	heartbeatEvery = wire.Instant(400 * time.Millisecond)
 	// A first try sends no more once it has not heard from the shards that it waits for within
 	// silentAfter: these are down, not busy.
-	silentAfter = wire.Instant(1500 * time.Millisecond)
+	silentAfter = timing.Commit * 3 / 2
 )
 
 // heartbeat sends a heartbeat to the shards where a try holds or waits for locks. A
-// shard aborts a transaction after a second of silence; without heartbeats none would
+// shard aborts a transaction whose coordinator is silent; without heartbeats none would
 // ever finish in a long queue, or on busy shards.
 func (t *txnCoordinator) heartbeat(now wire.Instant) {
 	if t.try == nil || t.committing || now < t.heartbeatAt+heartbeatEvery {
 		return
 	}
-	if !t.inLine && now >= t.heardAt+silentAfter {
+	if !t.inLine && now >= t.heardAt+t.calls.cfg.Timing.Of(silentAfter) {
 		return // let the other shards release its locks
 	}
 	t.heartbeatAt = now

@@ -3,9 +3,9 @@ package worker
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -38,7 +38,7 @@ const (
 	slotsPart      = 8
 	slotsPartLeast = 128
 	// slotLength is enough for two elections.
-	slotLength = wire.Instant(3 * time.Second)
+	slotLength = 3 * timing.Commit
 )
 
 // touch is called when a replica gets an input.
@@ -93,7 +93,7 @@ func (t *elections) enqueue(now wire.Instant) {
 // begin gives a replica an election slot.
 func (t *elections) begin(now wire.Instant, r *replica.Replica) {
 	t.release(r)
-	t.until[r.Shard()] = now + slotLength
+	t.until[r.Shard()] = now + t.cfg.Timing.Of(slotLength)
 	t.replicas.wake(r)
 	r.Idling().BeginSlot()
 }

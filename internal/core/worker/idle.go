@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -44,7 +45,7 @@ func (s *idleShards) connect() {
 
 // tick ticks all idle replicas, at the interval of heartbeats.
 func (s *idleShards) tick(now wire.Instant) {
-	if s.ticks++; s.ticks%s.cfg.Timing.HeartbeatTicks != 0 {
+	if s.ticks++; s.ticks%timing.HeartbeatTicks != 0 {
 		return
 	}
 	s.sent.tick(now, s.revisions.allocated)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -147,7 +148,7 @@ func appendLeases(to []kv.LeaseID, req *kv.TxnRequest) []kv.LeaseID {
 }
 
 // attachTimeout is how long a shard's leader waits for the system shard.
-const attachTimeout = 4 * readTimeout
+const attachTimeout = 4 * timing.Commit
 
 // attachLease attaches a shard to a lease, for the shard's leader.
 func (cs *calls) attachLease(
@@ -155,7 +156,7 @@ func (cs *calls) attachLease(
 ) {
 	req := Request{
 		Lease:    &wire.Lease{Op: wire.LeaseAttach, ID: at.ID, Shard: at.Shard},
-		Deadline: now + attachTimeout,
+		Deadline: now + cs.cfg.Timing.Of(attachTimeout),
 	}
 	cs.submitOwn(now, kv.SystemShard, req, func(now wire.Instant, r Reply) {
 		switch {

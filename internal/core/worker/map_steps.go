@@ -1,10 +1,9 @@
 package worker
 
 import (
-	"time"
-
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -30,7 +29,7 @@ type mapSteps struct {
 // reportTimeout is the time after which an unanswered report is repeated. Until the
 // report of a split succeeds, clients can't find the new shard. If the first report did
 // succeed, the second has no effect.
-const reportTimeout = wire.Instant(time.Second)
+const reportTimeout = timing.Commit
 
 // find finds the affected shards by the current shard map.
 func (s *mapSteps) find() {
@@ -58,7 +57,7 @@ func (s *mapSteps) report(now wire.Instant) bool {
 		s.reporting, reported = true, true
 		s.calls.submitOwn(now, kv.SystemShard, Request{
 			Map:      &wire.MapRequest{Next: next.Proposal()},
-			Deadline: now + reportTimeout,
+			Deadline: now + s.calls.cfg.Timing.Of(reportTimeout),
 		}, func(now wire.Instant, r Reply) {
 			s.reporting = false
 			if r.Err != nil && next.NewerThan(s.calls.shards()) {

@@ -2,9 +2,9 @@ package worker
 
 import (
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -36,7 +36,7 @@ const (
 	movesMax       = 6
 	movesToNodeMax = 4
 	// A move ends after moveGrace unless a snapshot is being sent.
-	moveGrace = wire.Instant(time.Second)
+	moveGrace = timing.Commit
 )
 
 // add makes a new replica wait for a slot before each move. The system shard needs none.
@@ -45,7 +45,8 @@ func (ms *moves) add(r *replica.Replica) { r.Members().HoldCopies(r.Shard() != k
 // tick ends moves, and begins the next ones.
 func (ms *moves) tick(now wire.Instant) {
 	ms.running = slices.DeleteFunc(ms.running, func(mv move) bool {
-		begins := now < mv.began+moveGrace && mv.r.Members().LacksCopy(mv.to)
+		begins := now < mv.began+ms.replicas.cfg.Timing.Of(moveGrace) &&
+			mv.r.Members().LacksCopy(mv.to)
 		if ms.runs(mv.r) && (begins || mv.r.Snapshots().IsSending()) {
 			return false
 		}

@@ -4,6 +4,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -141,9 +142,12 @@ func (v *Revisions) sendRequest(now wire.Instant) {
 // certainly lost: revisions that nobody waits for leave a gap.
 func (v *Revisions) policyFor(batch *oracle.Batch) shardrpc.Policy {
 	policy := shardrpc.Policy{OneTry: true, Timeout: oracleTimeout}
+	if v.failures > oracleRedirects { // each answer may have come just too late
+		policy.Timeout *= 2
+	}
 	if batch.Count() > 0 {
 		policy.Probe = &askLastRevision
-		policy.Lifetime = wire.Instant(v.replicas.cfg.Timing.RequestTimeout)
+		policy.Lifetime = timing.Timeout(v.replicas.cfg.Timing.RequestTimeout)
 	}
 	return policy
 }

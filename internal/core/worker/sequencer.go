@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -26,8 +27,8 @@ type sequencer struct {
 
 const (
 	// forwardFor is how long a worker forwards transactions after two have met.
-	forwardFor   = wire.Instant(250 * time.Millisecond)
-	answerMargin = 250 * time.Millisecond
+	forwardFor   = timing.Commit / 4
+	answerMargin = timing.Commit / 4
 )
 
 // mayBatch reports whether all nodes can apply batches. A cluster that 0.1.0 has founded may
@@ -52,7 +53,7 @@ func (t *txnCoordinator) start(now wire.Instant) {
 	}
 	// A range may take any time to read, so those with ranges share a batch only if they contend.
 	if t.inLine || t.cost.Class != txn.Ranged && q.last != nil && q.last != c && !q.last.done {
-		q.forwardUntil = now + forwardFor
+		q.forwardUntil = now + cs.cfg.Timing.Of(forwardFor)
 	}
 	if q.last = c; now >= q.forwardUntil {
 		t.startTry(now) // a lone transaction saves the round trip
@@ -60,8 +61,9 @@ func (t *txnCoordinator) start(now wire.Instant) {
 	}
 	// The sequencer gives up first, since it knows whether the transaction may have committed.
 	left := time.Duration(max(c.req.Deadline-now, 0))
+	left -= min(left/4, cs.cfg.Timing.Duration(answerMargin))
 	cs.askShard(now, c, kv.SystemShard, wire.Request{
-		Sequence: &wire.Sequence{Txn: *c.req.Txn, Timeout: left - min(left/4, answerMargin)},
+		Sequence: &wire.Sequence{Txn: *c.req.Txn, Timeout: left},
 	})
 }
 

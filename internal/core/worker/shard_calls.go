@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -47,7 +48,7 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 		p.TimeoutMax = readTimeoutMax
 	}
 	if req.Decide != nil {
-		p.Timeout += req.TransferTime()
+		p.Timeout += timing.Timeout(req.TransferTime())
 	}
 	if req.Range != nil {
 		plan := c.req.ReadPlan(cs.shards())
@@ -192,9 +193,10 @@ func (cs *calls) askBestEffort(
 		return
 	}
 	cs.bestEffort++
+	lifetime := bestEffortLifetime + timing.Timeout(ask.Request.TransferTime())
 	cs.rpc.Do(now, &shardrpc.Call{
 		Shard: cs.shards().Successor(ask.Shard), Request: ask.Request,
-		Policy: shardrpc.Policy{Lifetime: bestEffortLifetime + ask.Request.TransferTime()},
+		Policy: shardrpc.Policy{Lifetime: lifetime},
 		Done: func(now wire.Instant, resp *wire.Response) {
 			cs.bestEffort--
 			answered(now, resp)

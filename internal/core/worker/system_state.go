@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -57,7 +58,7 @@ const (
 	mapPause = wire.Instant(3 * time.Second)
 	// systemLeaderTimeout is how long a leader that does not answer still counts as the
 	// leader.
-	systemLeaderTimeout = 3 * systemPollPause
+	systemLeaderTimeout = 3 * timing.Silence
 )
 
 // update updates the state. It returns the new one if it has changed, else nil.
@@ -69,7 +70,7 @@ func (o *systemMonitor) update(now wire.Instant) *SystemState {
 	if sys := o.replicas.byShard[kv.SystemShard]; sys != nil {
 		o.learn(sys.Alarms().Current(), sys.Mode())
 		s.Leader, s.Term, s.Compacted = sys.Leader(), sys.Term(), sys.Compacted()
-	} else if now-o.heardAt < systemLeaderTimeout && o.heardAt != 0 {
+	} else if now-o.heardAt < o.calls.cfg.Timing.Of(systemLeaderTimeout) && o.heardAt != 0 {
 		s.Leader = o.calls.rpc.KnownLeader(kv.SystemShard)
 	}
 	s.Alarms, s.Mode, s.ModeEpoch = o.alarms.Raised, o.mode.Mode, o.mode.Epoch
@@ -136,7 +137,8 @@ func (o *systemMonitor) poll(now wire.Instant) {
 		return
 	}
 	o.asking = true
-	req := Request{Alarm: &wire.Alarm{Op: wire.AlarmList}, Deadline: now + systemLeaderTimeout}
+	deadline := now + o.calls.cfg.Timing.Of(systemLeaderTimeout)
+	req := Request{Alarm: &wire.Alarm{Op: wire.AlarmList}, Deadline: deadline}
 	o.calls.submitOwn(now, kv.SystemShard, req, func(now wire.Instant, _ Reply) {
 		o.asking, o.askAt = false, now+systemPollPause // calls.alarmDone has called hear
 	})

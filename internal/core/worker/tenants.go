@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -91,7 +92,7 @@ func (ts *tenants) active(yield func(*control.Plane) bool) {
 // tick ticks all control planes, and deletes the replicas of removed tenants. It does so at the
 // interval of heartbeats, since most may be idle.
 func (ts *tenants) tick(now wire.Instant) {
-	if ts.ticks++; ts.ticks%ts.cfg.Timing.HeartbeatTicks != 0 {
+	if ts.ticks++; ts.ticks%timing.HeartbeatTicks != 0 {
 		return
 	}
 	rs := ts.replicas

@@ -74,7 +74,7 @@ func (w *Worker) connect(now wire.Instant) {
 	log := w.cfg.Logger.With("worker", w.cfg.Slot.Index)
 	w.rpc = shardrpc.New(shardrpc.Config{
 		Node: w.cfg.Node, FirstID: uint64(w.cfg.Slot.Index)<<56 | firstID(now),
-		Map: w.cfg.Map, MapChanged: w.mapChanged,
+		Map: w.cfg.Map, MapChanged: w.mapChanged, Timers: w.cfg.Timing.Timers,
 		Leader: w.replicas.leaderOf, Send: w.sendRequest,
 	})
 	w.calls.allCalls = &allCalls{
@@ -139,6 +139,7 @@ func (w *Worker) connect(now wire.Instant) {
 func controlConfig(cs *calls, log *slog.Logger) control.Config {
 	return control.Config{
 		Tenant: cs.tenant, RequestTimeout: cs.cfg.Timing.RequestTimeout,
+		Timers: cs.cfg.Timing.Timers,
 		Window: cs.cfg.OracleWindow, AutoCompaction: cs.cfg.AutoCompaction, Log: log,
 		Map: cs.shards, IsBusy: cs.replicas.isBusy, Output: cs.replicas.out, Shards: cs.rpc,
 		Txn: cs.runTxn, Lease: cs.requestLease, ActiveShardsMax: cs.cfg.TickedMax,

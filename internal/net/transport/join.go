@@ -32,7 +32,7 @@ type Joined struct {
 }
 
 // joinTimeout is the timeout for a member's answer. The new node retries.
-const joinTimeout = 2 * time.Second
+func (t *Timing) joinTimeout() time.Duration { return t.Handshake * 2 / 3 }
 
 // ErrJoinRefused means that a member has refused the node permanently.
 var ErrJoinRefused = errors.New("the cluster refuses this node")
@@ -117,7 +117,8 @@ func dialOnce(
 	ctx context.Context, opts Options, address string, exchange func(*Transport, *conn) error,
 ) error {
 	opts = opts.withDefaults()
-	ctx, cancel := context.WithTimeout(ctx, opts.Timing.Handshake+joinTimeout)
+	opts.Timing.Dead = max(opts.Timing.Dead, opts.Timing.joinTimeout()*5/4) // no empty frames come
+	ctx, cancel := context.WithTimeout(ctx, opts.Timing.Handshake+opts.Timing.joinTimeout())
 	defer cancel()
 	raw, err := opts.network.dial(ctx, address)
 	if err != nil {
@@ -164,7 +165,7 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 	if t.opts.Join == nil {
 		return refuse("%s lets nobody join", t.name())
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, joinTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, t.opts.Timing.joinTimeout())
 	defer cancel()
 	joined, err := t.opts.Join(ctx, hello)
 	if err != nil {

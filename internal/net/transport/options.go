@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
@@ -164,6 +165,13 @@ type Handler interface {
 	Snapshot(from kv.NodeID, header wire.SnapshotHeader, pairs iter.Seq2[Pair, error]) error
 }
 
+// TimingFor returns the timeouts that depend on a node's timers: those of round trips. Dead does
+// not, since empty frames arrive as often at any distance.
+func TimingFor(t *timing.Timers) Timing {
+	more := max(t.Election()-timing.ElectionDefault, 0)
+	return Timing{Handshake: 3*time.Second + more, DirectDial: time.Second + more/2}
+}
+
 func (o Options) withDefaults() Options {
 	setDefault(&o.Limits.FrameBytesMax, 2*kv.ValueBytesMax+16<<20)
 	setDefault(&o.Limits.BatchBytes, 512<<10)
@@ -175,10 +183,10 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Limits.RelaysMax, 64)
 	setDefault(&o.Timing.Idle, 500*time.Millisecond)
 	setDefault(&o.Timing.Dead, 2500*time.Millisecond)
-	setDefault(&o.Timing.Handshake, 3*time.Second)
+	setDefault(&o.Timing.Handshake, TimingFor(nil).Handshake)
 	setDefault(&o.Timing.RetryMin, 50*time.Millisecond)
 	setDefault(&o.Timing.RetryMax, time.Second)
-	setDefault(&o.Timing.DirectDial, time.Second)
+	setDefault(&o.Timing.DirectDial, TimingFor(nil).DirectDial)
 	setDefault(&o.Timing.DirectRetry, 2*time.Second)
 	setDefault(&o.Timing.StableAfter, 30*time.Second)
 	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -48,11 +48,12 @@ func (s *start) forceNewCluster(ctx context.Context) error {
 }
 
 // quorumWait is how long a repeated --force-new-cluster waits for the other voters.
-const quorumWait = 10 * time.Second
+const quorumWait = 10 * timing.Commit
 
 // hasQuorum reports whether a quorum of the node's cluster answers in time.
 func (s *start) hasQuorum(ctx context.Context, own *datadir.Description, c repair.Contents) bool {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.quorumWait, quorumWait))
+	wait := cmp.Or(s.quorumWait, s.cfg.Timers.Duration(quorumWait))
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	missing := slices.DeleteFunc(c.Nodes, func(n placement.Node) bool {
 		return n.ID == own.Node || n.Name == "" || n.State != placement.NodeMember

@@ -34,7 +34,8 @@ func (s *start) transportOptions() transport.Options {
 	c := s.cfg
 	return transport.Options{
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
-		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Listen: c.Listen, ReusePort: c.ReusePort,
+		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Listen: c.Listen,
+		Timing: transport.TimingFor(c.Timers), ReusePort: c.ReusePort,
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -15,7 +15,7 @@ import (
 )
 
 // reportTimeout is how long a start waits for each member's report.
-const reportTimeout = time.Second
+const reportTimeout = timing.Commit
 
 // rejoinIfWiped sets the node's data aside if an operator has wiped it in etcd's way: has deleted
 // the folder member, and added the member again. The first alone may be a cleanup.
@@ -65,7 +65,7 @@ func (s *start) isAwaited(ctx context.Context, peer string, ran lifecycle.Descri
 
 // report returns that of the node at an address, which is empty if none answers.
 func (s *start) report(ctx context.Context, address string) *lifecycle.Report {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timers.Duration(reportTimeout))
 	defer cancel()
 	return askForReport(ctx, s.transportOptions(), address)
 }
@@ -103,7 +103,7 @@ func (s *start) repeatIfOutvoted(ctx context.Context) error {
 }
 
 func (s *start) isOutvoted(ctx context.Context, rec *record) bool {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timers.Duration(reportTimeout))
 	defer cancel()
 	var others []string
 	for _, m := range rec.Takeover.Members {

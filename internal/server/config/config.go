@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
@@ -102,6 +103,9 @@ type Config struct {
 	BackupHistory           bool
 	BackupEncryptTo         []string
 
+	// Timers has the election timeout and the heartbeat interval.
+	Timers timing.Settings
+
 	// Requests.
 	ReadMode                   string // lease or quorum
 	RequestTimeout             time.Duration
@@ -160,7 +164,7 @@ func Default() Config {
 		SlowRequest:           slowRequestDefault,
 		Tracing:               tracing.Config{Address: "localhost:4317", ServiceName: "miruvor"},
 		ReadMode:              "lease",
-		RequestTimeout:        5 * time.Second,
+		RequestTimeout:        timing.RequestTimeoutDefault,
 		RequestBytesMax:       kv.DefaultLimits.RequestBytesMax,
 		TxnOpsMax:             kv.DefaultLimits.OpsMax,
 		WatchProgressInterval: 10 * time.Minute,
@@ -173,6 +177,9 @@ func Default() Config {
 		AutoSplitBytes:        8 << 30,
 		AutoSplitLoad:         placement.BusyLoad,
 		SnapshotRate:          32 << 20, // 8 GiB take less than five minutes
+		Timers: timing.Settings{
+			Election: timing.ElectionDefault, Heartbeat: timing.HeartbeatDefault,
+		},
 	}
 }
 

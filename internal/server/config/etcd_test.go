@@ -33,6 +33,8 @@ func TestOnlyStartRefusesWhatEtcdAccepts(t *testing.T) {
 		"bcrypt":    func(c *Config) { c.BcryptCost = 99 },
 		"txn":       func(c *Config) { c.TxnOpsMax = 1 << 30 },
 		"token":     func(c *Config) { c.TokenTTL = 0 },
+		"election":  func(c *Config) { c.Timers.Election = 10 * time.Millisecond },
+		"heartbeat": func(c *Config) { c.Timers.Heartbeat = time.Millisecond },
 		"streams":   func(c *Config) { c.StreamsMax = 0 },
 		"progress":  func(c *Config) { c.WatchProgressInterval = time.Millisecond },
 		"keepalive": func(c *Config) { c.KeepaliveTimeout = -1 },

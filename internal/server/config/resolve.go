@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/encryption"
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
@@ -96,6 +97,7 @@ func (c Config) Resolve() (*Resolved, error) {
 	r.checkZeros()
 	zeros := len(r.errs)
 	r.checkRequests()
+	r.checkTimers()
 	out := &Resolved{
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
 		AuditLog: c.AuditLog, GRPC: c.grpc(), StrictReconfig: c.StrictReconfig,
@@ -128,7 +130,7 @@ func (r *resolver) node() node.Config {
 		QuotaBytes: r.QuotaBytes, CacheBytes: r.CacheBytes,
 		AutoCompaction: r.autoCompaction(), Backups: r.backups(),
 		ReadMode: replica.ReadLease, RequestTimeout: r.RequestTimeout, Limits: kv.DefaultLimits,
-		Zone: r.zone(), AvoidLeading: r.AvoidLeading,
+		Zone: r.zone(), AvoidLeading: r.AvoidLeading, Timers: timing.New(r.Timers),
 		ReplaceAfter: r.ReplaceLostAfter, SnapshotRate: r.SnapshotRate,
 	}
 	n.Limits.RequestBytesMax, n.Limits.OpsMax = r.RequestBytesMax, r.TxnOpsMax

@@ -63,8 +63,8 @@ var experimental = func() map[string]*Flag {
 const (
 	notNeeded    = "Miruvor does not need it"
 	featureGates = "lease checkpoints are always on; the others switch parts that Miruvor has not"
-	ofRaft       = "elections and heartbeats have fixed times"
-	ofPeers      = "connections between nodes have fixed timeouts"
+	ofRaft       = "a starting node always campaigns early; its pre-vote disturbs no leader"
+	ofPeers      = "keep-alives hold a connection between nodes open, however slow it is"
 	ofStorage    = "the data is not stored by bbolt"
 	ofCompaction = "compaction adapts to the load"
 	ofDiscovery  = "they belong to v2 discovery"
@@ -250,8 +250,14 @@ var Flags = []Flag{
 	{Name: "snapshot-catchup-entries", Default: "5000", Effect: Ignored, Text: notNeeded},
 	{Name: "max-snapshots", Default: "5", Effect: Ignored, Text: notNeeded},
 	{Name: "max-wals", Default: "5", Effect: Ignored, Text: notNeeded},
-	{Name: "heartbeat-interval", Default: "100", Effect: Ignored, Text: ofRaft},
-	{Name: "election-timeout", Default: "1000", Effect: Ignored, Text: ofRaft},
+	{
+		Name: "heartbeat-interval", Default: "100", Setting: "heartbeat-interval",
+		Text: "heartbeats are at most 100 ms apart",
+	},
+	{
+		Name: "election-timeout", Default: "1000", Setting: "election-timeout",
+		Text: "is 600 ms unless it is given, and grows with the measured round trips",
+	},
 	{Name: "initial-election-tick-advance", Default: "true", Effect: Ignored, Text: ofRaft},
 	{Name: "pre-vote", Default: "true", Effect: Ignored, Text: "it is always on"},
 	{Name: "raft-read-timeout", Default: "5s", Effect: Ignored, Text: ofPeers},

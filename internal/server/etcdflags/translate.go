@@ -64,6 +64,7 @@ func Translate(v Values) (*Translation, error) {
 			t.Ignored = append(t.Ignored, Note{name, "it has no effect in etcd either"})
 		}
 	}
+	t.timers()
 	t.discovery()
 	t.maxLearners()
 	return t, errors.Join(t.problems...)
@@ -156,9 +157,11 @@ var special = map[string]func(t *Translation, value string){
 		}
 		t.add("log-format", value)
 	},
-	"auth-token":      (*Translation).authToken,
-	"auth-token-ttl":  (*Translation).authTokenTTL,
-	"unsafe-no-fsync": func(t *Translation, _ string) { t.add("durability", "os") },
+	"heartbeat-interval": func(*Translation, string) {}, // see timers
+	"election-timeout":   func(*Translation, string) {},
+	"auth-token":         (*Translation).authToken,
+	"auth-token-ttl":     (*Translation).authTokenTTL,
+	"unsafe-no-fsync":    func(t *Translation, _ string) { t.add("durability", "os") },
 }
 
 // FlagOf returns the flag for a setting of miruvor start, or "".

@@ -390,10 +390,10 @@ var lastRead = map[*reads]kv.Revision{}
 	},
 	{
 		"internal/core/replica/idling_sleep.go",
-		`	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
+		`	i.promise(heardAt, timing.LeaseMax)
 `,
 		`	if !mutant.Is(mutant.SleepForgetsPromise) {
-		i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
+		i.promise(heardAt, timing.LeaseMax)
 	}
 `,
 	},

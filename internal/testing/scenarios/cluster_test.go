@@ -5,6 +5,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -17,6 +18,7 @@ type setting struct {
 	nodes   int
 	splitAt []string
 	mode    replica.ReadMode
+	timers  map[kv.NodeID]timing.Settings
 	// bounds and watches, if set, change the bounds of a real node.
 	bounds  func(*replica.Bounds)
 	watches func(*watch.Bounds)
@@ -49,7 +51,7 @@ func newCluster(set setting) *cluster {
 	}
 	o := sim.Options{
 		Layout:   placement.Layout{Shards: 1 + len(set.splitAt), Replicas: min(3, set.nodes)},
-		ReadMode: set.mode, Mutant: set.bug, Pebble: set.pebble,
+		ReadMode: set.mode, Mutant: set.bug, Pebble: set.pebble, Timers: set.timers,
 		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
 		Replied: func(n *sim.Node, r *worker.Reply) { st.replied(st.node(n.ID), r) },
 		Stopped: func(n *sim.Node) { st.node(n.ID).loseOps() },

@@ -519,8 +519,8 @@ func TestTransferDespiteRevocation(t *testing.T) {
 	})
 }
 
-// A grant is applied so late that it must be logged again with its full time, and the leader is
-// handing over by then. The next leader must not get it again: it would refuse the ID as taken.
+// A grant is applied after its first checkpoint was due, and the leader is handing over by then.
+// It still answers: the next leader would refuse the ID as taken.
 func TestLateGrantIsNotRepeated(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		l := st.leader(kv.SystemShard)
@@ -536,7 +536,7 @@ func TestLateGrantIsNotRepeated(t *testing.T) {
 		l.StallDisk(false)
 		st.Wait(tick)
 		st.Hold = nil
-		if err := st.await(grant).Err; !errors.Is(err, kv.ErrUncertain) {
+		if err := st.await(grant).Err; err != nil {
 			st.Failf("the grant: %v", err)
 		}
 	})

@@ -101,6 +101,34 @@ func TestBatchGoesOnWithoutShard(t *testing.T) {
 	}
 }
 
+// A silent shard refuses at once whenever it is asked. Those that wait for it pause in between.
+func TestRefusalsOfSilentShardTakeTime(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		h, refusals := st.sequencer(), map[time.Duration]int{}
+		st.Drop = func(l *sim.Message) bool {
+			q := l.Request
+			if q == nil || q.Shard != 1 {
+				return false
+			}
+			if q.Resolve != nil {
+				if refusals[st.Now()]++; refusals[st.Now()] > 100 {
+					st.Failf("the sequencer spins")
+				}
+				st.Receive(&sim.Message{From: l.To, To: l.From, Message: wire.Message{
+					Response: &wire.Response{ID: q.ID, Code: wire.CodeTooManyRequests},
+				}})
+			}
+			return true
+		}
+		ops := h.askAll(pairs(5, "a", "b"))
+		if st.Wait(2 * time.Second); len(refusals) < 10 {
+			st.Failf("the shard was asked only at %v", refusals)
+		}
+		st.Drop = nil
+		st.succeedWithin(2*time.Second, ops)
+	})
+}
+
 // Keys stay locked for long. Only the transactions that name them wait.
 func TestBatchSkipsStuckLocks(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {

@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// raftClock turns a worker's ticks into Raft's. Raft's timeouts are fixed numbers of ticks, so a
+// longer election timeout skips some.
+type raftClock struct {
+	// elapsed is the time since Raft's last tick.
+	elapsed time.Duration
+	skipped int
+	// openedIn is the term at the replica's start, 0 once it has had a leader.
+	openedIn uint64
+}
+
+// timeout returns a timeout for this node's election timeout.
+func (g *group) timeout(t timing.Timeout) wire.Instant { return g.cfg.Timing.Of(t) }
+
+// electionTimeout is the node's, unless that is too short for the leader's heartbeats. Until
+// the first of its term, these count as the rarest.
+func (g *group) electionTimeout() time.Duration {
+	lease := g.leaderLease.asked
+	if g.role.lead != 0 && g.leaderLease.askedIn != g.role.term {
+		lease = timing.LeaseMax
+	}
+	return max(g.cfg.Timing.Election(), timing.ElectionOf(lease))
+}
+
+// tickRaft ticks Raft, or skips the tick. A leader sends its heartbeats either way.
+func (g *group) tickRaft() {
+	c, election := &g.clock, g.electionTimeout()
+	if g.role.lead != 0 {
+		c.openedIn = 0
+	}
+	if c.openedIn == g.role.term { // a start need not wait: a pre-vote disturbs no leader
+		election = min(election, timing.ElectionDefault)
+	}
+	interval := election / timing.ElectionTicks
+	if c.elapsed += g.cfg.Timing.Settings().Tick(); c.elapsed >= interval {
+		c.elapsed %= interval
+		g.raft.Tick()
+		return
+	}
+	if c.skipped++; g.role.leader && c.skipped%timing.HeartbeatTicks == 0 {
+		beat := &raftpb.Message{Type: raftpb.MsgBeat.Enum(), From: new(raft.LocalApplyThread)}
+		if err := g.raft.Step(beat); err != nil {
+			g.broken(g.state.applied.Index, "raft refuses to send heartbeats: %v", err)
+		}
+	}
+}
+
+// electionTicks returns a worker's ticks in an election timeout, or in the default one if that is
+// longer.
+func (g *group) electionTicks() int {
+	t := &g.cfg.Timing
+	raftTick := t.Duration(timing.Timeout(timing.ElectionDefault / timing.ElectionTicks))
+	return int(time.Duration(t.ElectionTicks) * raftTick / t.Settings().Tick())
+}
