@@ -35,6 +35,14 @@ type RangeRequest struct {
 	Select *Selection
 }
 
+// KnownRevisionRequest asks only for the newest revision that the node knows. That is at least
+// the revision of every answer that it has given. It needs no leader.
+func KnownRevisionRequest() RangeRequest {
+	return RangeRequest{
+		Range: Range{Start: []byte{0}, End: []byte{0}}, CountOnly: true, Serializable: true,
+	}
+}
+
 // RangeResponse answers a RangeRequest. Keys are in ascending order unless
 // Reverse was set. The receiver owns all slices.
 type RangeResponse struct {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
@@ -32,6 +33,8 @@ type store struct {
 	written kv.Highest
 	// answered is the same for reads and writes. A node without a copy knows no other.
 	answered kv.Highest
+	// refreshAt is when refreshRevision asks the oracle again, nil before the first time.
+	refreshAt atomic.Pointer[time.Time]
 }
 
 var _ kv.Store = (*Node)(nil)
@@ -67,6 +70,8 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	m, call := s.routes(), worker.Request{Range: &req}
 	shard := m.Locate(req.Start).ID
 	switch plan := call.ReadPlan(m); {
+	case plan == readplan.Local && req.Revision == 0 && req.Empty() && req.CountOnly:
+		return s.readRevision(ctx, shard, req)
 	case plan == readplan.Local && req.Revision == 0:
 		return s.readLocal(ctx, req)
 	case plan == readplan.OracleOnly:

@@ -23,7 +23,7 @@ var _ kv.Tenant = (*Tenant)(nil)
 
 // Watch implements kv.Store.
 func (t *Tenant) Watch(ctx context.Context) (kv.WatchStream, error) {
-	return t.node.watch(ctx, t.tenant)
+	return t.node.watch(ctx, t.store)
 }
 
 // Standing implements kv.Maintainer. It is the cluster's, but has no leader while the tenant can

@@ -15,18 +15,18 @@ import (
 
 // Watch implements kv.Store.
 func (n *Node) Watch(ctx context.Context) (kv.WatchStream, error) {
-	return n.watch(ctx, kv.DefaultTenant)
+	return n.watch(ctx, n.store)
 }
 
 // watch opens a stream of a tenant.
-func (n *Node) watch(ctx context.Context, tenant kv.ShardID) (kv.WatchStream, error) {
+func (n *Node) watch(ctx context.Context, of *store) (kv.WatchStream, error) {
 	h := n.hub.Load()
 	if h == nil {
 		return nil, fmt.Errorf("%w: waiting for %s", kv.ErrNotReady, n.membership.waitingFor())
 	}
 	s := &watchStream{
-		hub: h, tenant: tenant, woken: make(chan struct{}, 1), ended: make(chan struct{}),
-		watches: map[kv.WatchID]chan error{},
+		hub: h, tenant: of.tenant, woken: make(chan struct{}, 1), ended: make(chan struct{}),
+		watches: map[kv.WatchID]chan error{}, answered: &of.answered,
 	}
 	s.account = admission.AccountOf(ctx)
 	if err := h.streamPool.Take(s.account); err != nil {
@@ -82,6 +82,8 @@ type watchStream struct {
 	hub    *hub
 	id     watch.StreamID
 	tenant kv.ShardID
+	// answered is that of the tenant's store.
+	answered *kv.Highest
 	// account holds the stream and each entry of watches, until the stream ends.
 	account *admission.Account
 	// woken gets a value when Next has something to do. ended is closed at the end of
@@ -222,6 +224,9 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	}
 	d := s.queue[0]
 	s.charge(d.Bytes)
+	if events := d.Response.Events; len(events) > 0 {
+		s.answered.Raise(events[len(events)-1].KV.ModRevision)
+	}
 	s.queue[0] = watch.Delivery{}
 	if s.queue = s.queue[1:]; len(s.queue) == 0 {
 		s.queue = s.single[:0]

@@ -3,11 +3,9 @@ package etcdapi
 import (
 	"context"
 	"errors"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -53,7 +51,7 @@ func (s *leaseServer) LeaseTimeToLive(
 	lease, err := s.api.store.LeaseTimeToLive(ctx, kv.LeaseID(r.ID), r.Keys)
 	if errors.Is(err, kv.ErrLeaseNotFound) {
 		lease = kv.Lease{TTL: -1}
-		lease.Revision, err = s.api.revisionWithoutLease(ctx)
+		lease.Revision, err = s.api.knownRevision(ctx)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)
@@ -62,24 +60,6 @@ func (s *leaseServer) LeaseTimeToLive(
 		Header: s.api.header(ctx, lease.Revision), ID: r.ID, TTL: lease.TTL,
 		GrantedTTL: lease.Granted, Keys: lease.Keys,
 	}, nil
-}
-
-// headerTimeout limits the wait for a revision that only the response header needs.
-const headerTimeout = 500 * time.Millisecond
-
-// revisionWithoutLease returns the header revision for a response about a missing lease.
-// If the oracle is slow it falls back to the local replica, because the client must learn
-// that its lease is gone.
-func (a *API) revisionWithoutLease(ctx context.Context) (kv.Revision, error) {
-	soon, cancel := context.WithTimeout(ctx, headerTimeout)
-	defer cancel()
-	if rev, err := a.currentRevision(soon); err == nil {
-		return rev, nil
-	}
-	resp, err := a.store.Range(auth.AsNode(ctx), kv.RangeRequest{
-		Range: kv.PointRange(anyKey), CountOnly: true, Serializable: true,
-	})
-	return resp.Revision, err
 }
 
 // LeaseLeases lists all leases.

@@ -183,7 +183,7 @@ func (a *API) renew(ctx context.Context, id kv.LeaseID) (*pb.LeaseKeepAliveRespo
 	lease, err := a.store.LeaseKeepAlive(ctx, id)
 	if errors.Is(err, kv.ErrLeaseNotFound) {
 		lease = kv.Lease{}
-		lease.Revision, err = a.revisionWithoutLease(ctx)
+		lease.Revision, err = a.knownRevision(ctx)
 	}
 	if err != nil {
 		return nil, err

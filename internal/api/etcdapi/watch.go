@@ -97,5 +97,14 @@ func (a *API) currentRevision(ctx context.Context) (kv.Revision, error) {
 	return resp.Revision, err
 }
 
+// knownRevision returns the newest revision that this node knows, as a member of etcd does. It
+// needs no leader, and may lack writes that other nodes have acknowledged.
+func (a *API) knownRevision(ctx context.Context) (kv.Revision, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
+	defer cancel()
+	resp, err := a.store.Range(auth.AsNode(ctx), kv.KnownRevisionRequest())
+	return resp.Revision, err
+}
+
 // progressIntervalMin is the shortest allowed ProgressInterval.
 const progressIntervalMin = 100 * time.Millisecond

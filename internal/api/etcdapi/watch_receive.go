@@ -89,7 +89,7 @@ func (r *watchReceiver) create(req *pb.WatchCreateRequest) error {
 	if err := r.enterLane(keys); err != nil {
 		return r.refuse(err)
 	}
-	current, err := r.currentRevision()
+	current, err := r.knownRevision()
 	if err != nil {
 		return err
 	}
@@ -182,8 +182,8 @@ func (r *watchReceiver) cancel(id int64) error {
 		return err
 	}
 	r.stream.Remove(inner.id)
-	// Without a leader the reply has an earlier revision. The watch ends all the same.
-	_, _ = r.currentRevision()
+	// If this fails, the reply has an earlier revision. The watch ends all the same.
+	_, _ = r.knownRevision()
 	return r.commands.put(command{
 		reply: &pb.WatchResponse{
 			Header: r.api.header(r.commands.ctx, r.lastRevision), WatchId: id, Canceled: true,
@@ -192,9 +192,9 @@ func (r *watchReceiver) cancel(id int64) error {
 	})
 }
 
-// currentRevision returns the revision for the next reply.
-func (r *watchReceiver) currentRevision() (kv.Revision, error) {
-	rev, err := r.api.currentRevision(r.commands.ctx)
+// knownRevision returns the revision for the next reply.
+func (r *watchReceiver) knownRevision() (kv.Revision, error) {
+	rev, err := r.api.knownRevision(r.commands.ctx)
 	r.lastRevision = max(r.lastRevision, rev)
 	switch {
 	case r.commands.ctx.Err() != nil:

@@ -75,7 +75,7 @@ func (h *Hub) enqueue(w *watch) *catchUp {
 }
 
 // awaitBurst delays the long catch-up of a new watch if another of its class is running. A stream
-// creates its watches one by one, and each reads the current revision between the time slices of
+// creates its watches one by one, and each reads the node's revision between the time slices of
 // catch-ups. If these ran without a break, only a few watches would arrive to share the next.
 func (all *catchUps) awaitBurst(c *catchUp) {
 	isAlike := func(o *catchUp) bool { return o.class == c.class }
