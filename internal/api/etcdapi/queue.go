@@ -35,6 +35,8 @@ type queueEntry struct {
 	lease kv.LeaseID
 	// created is its create revision.
 	created kv.Revision
+	// alone is true if enqueue found no other entry.
+	alone bool
 }
 
 // queueLeaseSeconds is the time to live of a new lease, for clients that send none.
@@ -60,10 +62,11 @@ func (a *API) enqueue(
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
 	p = queueEntry{key: fmt.Appendf(bytes.Clone(prefix), "%x", int64(lease)), lease: lease}
+	count := kv.Op{Range: &kv.RangeRequest{Range: kv.PrefixRange(prefix), CountOnly: true}}
 	resp, err := a.store.Txn(ctx, kv.TxnRequest{
 		Compares: []kv.Compare{{Key: p.key, Target: kv.CompareCreate, Relation: kv.Equal}},
-		Success:  []kv.Op{{Put: &kv.PutRequest{Key: p.key, Value: value, Lease: lease}}},
-		Failure:  []kv.Op{{Range: &kv.RangeRequest{Range: kv.PointRange(p.key)}}},
+		Success:  []kv.Op{{Put: &kv.PutRequest{Key: p.key, Value: value, Lease: lease}}, count},
+		Failure:  []kv.Op{{Range: &kv.RangeRequest{Range: kv.PointRange(p.key)}}, count},
 	})
 	switch {
 	case err != nil:
@@ -74,6 +77,7 @@ func (a *API) enqueue(
 		found = &resp.Results[0].Range.KVs[0]
 		p.created = found.CreateRevision
 	}
+	p.alone = resp.Results[1].Range.Count == 1
 	return p, found, resp.Revision, nil
 }
 
@@ -99,6 +103,9 @@ func (a *API) dequeue(ctx context.Context, p queueEntry) (kv.TxnResponse, error)
 // waitTurn waits until p is the first entry of its queue. waited is also true if p was
 // already gone at the first read.
 func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited bool, err error) {
+	if p.alone {
+		return false, nil
+	}
 	for {
 		before, queued, at, err := a.queueBefore(ctx, prefix, p)
 		if err != nil || len(before) == 0 {

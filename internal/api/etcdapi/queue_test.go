@@ -76,10 +76,13 @@ func TestFailedRepetitionKeepsTheEntry(t *testing.T) {
 		if err := ask(); err != nil {
 			t.Fatal(err)
 		}
+		if _, err := client.Put(ctx, name+"/waiter", ""); err != nil { // or it needs no read
+			t.Fatal(err)
+		}
 		store.before.Store(new(func() error { return kv.ErrTooManyRequests }))
 		failure := ask()
 		left, err := store.Range(ctx, kv.RangeRequest{Range: kv.PrefixRange([]byte(name))})
-		if err != nil || len(left.KVs) != 1 {
+		if err != nil || len(left.KVs) != 2 {
 			t.Errorf("%s has %d entries after %v: %v", name, len(left.KVs), failure, err)
 		}
 	}
