@@ -92,14 +92,20 @@ func (s *reads) confirm(now wire.Instant, to Origin, resp *wire.Response, out *O
 	s.carryOut(now, &read{seq: s.nextSeq(), origin: to, since: now, result: resp}, out)
 }
 
-// askQuorum makes Raft confirm the leadership for all unconfirmed reads, unless some still wait
-// for the previous request. A request's context is never reused.
+// askedMax is the number of reads that wait for a quorum from which on new ones wait for its
+// answer, and then share a request. Fewer, such as the nodes' own polls, delay nobody.
+const askedMax = 8
+
+// askQuorum makes Raft confirm the leadership for the new unconfirmed reads. A request's context
+// is never reused.
 func (s *reads) askQuorum() {
-	if len(s.unconfirmed) == 0 || s.unconfirmed[0].question != 0 || !s.role.serving {
+	first := s.unconfirmed[:min(len(s.unconfirmed), askedMax)]
+	asked := slices.IndexFunc(first, func(rd *read) bool { return rd.question == 0 })
+	if asked < 0 || !s.role.serving {
 		return
 	}
 	s.question++
-	for _, rd := range s.unconfirmed {
+	for _, rd := range s.unconfirmed[asked:] {
 		rd.question = s.question
 	}
 	s.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, s.question))
