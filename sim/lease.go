@@ -113,8 +113,13 @@ func (k *leaseClient) granted(op *Op) {
 		if c.chance(0.5) {
 			verb = wire.LeaseTimeToLive
 		}
-		k.ask(n, leaseOp(wire.Lease{Op: verb, ID: op.Lease.Request.ID}), func() {})
+		k.ask(n, useOfLease(verb, op.Lease.Request.ID), func() {})
 	})
+}
+
+// useOfLease returns a keep-alive or a query. Some leases get those of earlier releases.
+func useOfLease(verb wire.LeaseOp, id kv.LeaseID) *Op {
+	return leaseOp(wire.Lease{Op: verb, ID: id, Early: id%4 != 0})
 }
 
 func (k *leaseClient) draw() *Op {
@@ -127,11 +132,11 @@ func (k *leaseClient) draw() *Op {
 	case n < 12:
 		return k.grant()
 	case n < 35 && (!l.abandoned || c.chance(0.1)):
-		return leaseOp(wire.Lease{Op: wire.LeaseKeepAlive, ID: l.id})
+		return useOfLease(wire.LeaseKeepAlive, l.id)
 	case n < 75:
 		return k.puts(l.id)
 	case n < 91:
-		op := leaseOp(wire.Lease{Op: wire.LeaseTimeToLive, ID: l.id})
+		op := useOfLease(wire.LeaseTimeToLive, l.id)
 		op.Lease.Keys = c.chance(0.5)
 		return op
 	case n < 97:

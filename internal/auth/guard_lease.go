@@ -3,11 +3,19 @@ package auth
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
+
+// LocalLeases is a node that may know the keys of a lease without asking a leader.
+type LocalLeases interface {
+	// LocalLeaseKeys lists the keys of a lease of the default tenant, or returns false. It may lack
+	// those that other nodes have attached since the leader's last heartbeat.
+	LocalLeaseKeys(ctx context.Context, id kv.LeaseID) (keys [][]byte, ok bool)
+}
 
 // leaseChecks caches which users may write all keys of which leases. Otherwise each put
 // with a lease would list its keys.
@@ -101,7 +109,7 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	ended, isNew := g.leases.begin(key)
 	if isNew {
 		defer g.leases.end(key)
-		return g.checkLease(ctx, u, r, id)
+		return g.checkLeaseNearby(ctx, u, r, id)
 	}
 	select {
 	case <-ended:
@@ -126,7 +134,7 @@ func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	if isNew {
 		go func() {
 			defer g.leases.end(key)
-			_ = g.checkLease(context.WithoutCancel(ctx), u, r, id) // leases has the result
+			_ = g.checkLeaseNearby(context.WithoutCancel(ctx), u, r, id) // leases has the result
 		}()
 	}
 	select {
@@ -142,6 +150,20 @@ func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.Lea
 // needsNoCheck reports whether there is no lease, or the rights are for any key that it may have.
 func needsNoCheck(r *rights, id kv.LeaseID) bool {
 	return id == 0 || r.root || !r.outdated && (r.owner || r.mayWrite(kv.Range{}))
+}
+
+// checkLeaseNearby is checkLease, but needs no round trip if this node's replica allows the lease.
+func (g *Guard) checkLeaseNearby(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
+	if local, ok := g.node.(LocalLeases); ok && r.home.Shard == kv.DefaultTenant && !r.outdated {
+		began := time.Now()
+		isForbidden := func(key []byte) bool { return !r.mayWrite(kv.PointRange(key)) }
+		keys, ok := local.LocalLeaseKeys(ctx, id)
+		if ok && !slices.ContainsFunc(keys, isForbidden) {
+			g.leases.remember(leaseCheck{id, u.Name, r.home.Shard}, passedCheck{r, began})
+			return nil
+		}
+	}
+	return g.checkLease(ctx, u, r, id)
 }
 
 // checkLease is mayWriteLease without reading the cache.

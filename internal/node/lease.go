@@ -56,20 +56,34 @@ func (s *store) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, er
 
 // LeaseKeepAlive implements kv.Store.
 func (s *store) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	return s.lease(ctx, &wire.Lease{Op: wire.LeaseKeepAlive, ID: id})
+	return s.leaseEarly(ctx, wire.LeaseKeepAlive, id, false)
 }
 
 // LeaseTimeToLive implements kv.Store.
 func (s *store) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
 ) (kv.Lease, error) {
-	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
-		Lease: &wire.Lease{Op: wire.LeaseTimeToLive, ID: id}, LeaseKeys: keys,
-	})
-	if err != nil {
-		return kv.Lease{}, err
+	return s.leaseEarly(ctx, wire.LeaseTimeToLive, id, keys)
+}
+
+// LocalLeaseKeys implements auth.LocalLeases. It needs a replica of the only shard, which has
+// applied the revision in its leader's last heartbeat.
+func (n *Node) LocalLeaseKeys(ctx context.Context, id kv.LeaseID) ([][]byte, bool) {
+	shard, threads, known := n.shards.Map().Oracle(), n.threads.get(), n.KnownRevision()
+	if shard == kv.SystemShard || len(threads) == 0 {
+		return nil, false
 	}
-	return r.Lease.Lease, nil
+	t := threads[worker.Slot{Count: len(threads)}.Of(shard)]
+	keys, ok := [][]byte(nil), false
+	called := t.call(ctx, func(now wire.Instant, w *worker.Worker) {
+		if r := w.Replica(shard); r != nil {
+			keys, ok = r.AppliedLeaseKeys(now, id, known)
+		}
+	})
+	if !called {
+		return nil, false
+	}
+	return keys, ok
 }
 
 // Leases implements kv.Store.
@@ -80,6 +94,23 @@ func (s *store) Leases(ctx context.Context) (kv.LeaseList, error) {
 	}
 	ids := slices.Clone(r.Lease.IDs) // requests may share one list
 	return kv.LeaseList{IDs: ids, Revision: r.Lease.Lease.Revision}, nil
+}
+
+// leaseEarly does not wait for the current revision. As in etcd, it reports one that was known
+// before: by a later one, the lease's keys may be deleted.
+func (s *store) leaseEarly(
+	ctx context.Context, op wire.LeaseOp, id kv.LeaseID, keys bool,
+) (kv.Lease, error) {
+	known := s.answered.Get()
+	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
+		Lease: &wire.Lease{Op: op, ID: id, Early: true}, LeaseKeys: keys,
+	})
+	if err != nil {
+		return kv.Lease{}, err
+	}
+	lease := r.Lease.Lease
+	lease.Revision = max(lease.Revision, known)
+	return lease, nil
 }
 
 func (s *store) lease(ctx context.Context, req *wire.Lease) (kv.Lease, error) {

@@ -31,6 +31,7 @@ type followingNode struct {
 	kv.NodeAdmin
 	*tenantStores
 	meter.Cluster
+	auth.LocalLeases
 }
 
 var _ auth.Host = followingNode{}
@@ -75,7 +76,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		cancel()
 		running.Wait()
 	}
-	return followingNode{store, s.node, s.node, tenants, s.node}
+	return followingNode{store, s.node, s.node, tenants, s.node, s.node}
 }
 
 // copiesMax is how many tenants copy their sources on one node at a time.

@@ -53,8 +53,13 @@ type leaseRequest struct {
 	// applied is true if an earlier batch of the request is applied.
 	applied bool
 	// last is the cluster's last revision, read after the request arrived; 0 if unknown
-	// yet.
+	// yet. For a request that needs no exact one, it is the last that was known at its arrival.
 	last kv.Revision
+	// granted gets the revision for a grant, which is read while its batch commits.
+	granted *kv.Revision
+	// proven is true if its batch is proposed after last was read. That it commits then proves
+	// this replica's leadership.
+	proven bool
 }
 
 // leaseRequestsMax bounds the waiting requests.
@@ -226,7 +231,30 @@ func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 		return
 	}
 	l.attachMirrored(sys, e.req.ID)
+	l.activateAhead(now, sys, e.req.ID)
+	granted := new(kv.Revision)
+	l.plane.source().date(now, func(_ wire.Instant, last kv.Revision) {
+		*granted = max(last, l.knownRevision())
+		l.plane.cfg.Wake()
+	})
+	e.granted = granted
 	l.waiting = append(l.waiting, e)
+}
+
+// activateAhead activates a new lease in the only data shard while the grant commits, so that its
+// first put need not. If that fails, the put does it.
+func (l *lessor) activateAhead(now wire.Instant, sys *replica.Replica, id kv.LeaseID) {
+	only := l.plane.appliedMap(sys).Oracle()
+	if only == kv.SystemShard || l.mode != wire.ModePrimary {
+		return
+	}
+	l.plane.cfg.Lease(now, only, &wire.Lease{Op: wire.LeaseActivate, ID: id, Early: true},
+		l.deadline(now), func(wire.Instant, *wire.LeaseResponse, error) {})
+}
+
+// knownRevision returns the last revision that this worker knows without asking.
+func (l *lessor) knownRevision() kv.Revision {
+	return max(l.plane.LastServed(), l.plane.cfg.Allocated(), kv.FirstRevision)
 }
 
 // serveHeld serves a request about a lease that should exist.
@@ -248,6 +276,9 @@ func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseReques
 			e.batch = l.Attach(id, e.req.Shard, l.firstFutureShard(sys))
 		default:
 			_, e.batch = l.Lease(now, id)
+		}
+		if e.req.Early || e.req.Op == wire.LeaseAttach {
+			e.last, e.proven = l.knownRevision(), e.batch > l.proposed
 		}
 		if !l.answer(now, sys, &e) {
 			l.waiting = append(l.waiting, e)
@@ -307,9 +338,12 @@ func (l *lessor) answer(now wire.Instant, sys *replica.Replica, e *leaseRequest)
 		}
 	}
 	if granted { // it may be revoked by now
+		if *e.granted == 0 {
+			return false
+		}
 		ttl := max(e.req.TTL, kv.LeaseTTLMin)
 		l.respond(now, *e, &wire.LeaseResponse{
-			Lease: kv.Lease{ID: id, TTL: ttl, Granted: ttl},
+			Lease: kv.Lease{ID: id, TTL: ttl, Granted: ttl, Revision: *e.granted},
 		})
 		return true
 	}
@@ -338,6 +372,8 @@ func (l *lessor) confirm(
 			if !l.answer(dated, sys, &e) {
 				l.waiting = append(l.waiting, e)
 			}
+		case e.proven:
+			l.plane.respond(e.from, wire.Response{Lease: resp})
 		default:
 			sys.Confirm(dated, e.from, &wire.Response{Lease: resp}, l.plane.cfg.Output)
 		}

@@ -26,6 +26,9 @@ type keysRequest struct {
 	// revokes means that a revocation asks. long means that the answer has many keys, and waits
 	// for a time slice.
 	revokes, long bool
+	// closed means that the only shard had closed the lease for that revocation. No later leader
+	// attaches a key, so the list needs no proof of leadership.
+	closed bool
 	// passesClears means that ranges which are being deleted may not matter to it.
 	passesClears bool
 }
@@ -35,6 +38,10 @@ func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, 
 		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
 		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next, revokes: req.GrantID != 0,
 		passesClears: !req.Next,
+	}
+	if ask.revokes && l.queue.revisions.IsSelfSequenced() {
+		state, _ := l.states.get(req.ID)
+		ask.closed = state.Closing && state.GrantID == req.GrantID
 	}
 	for _, h := range l.locks.order {
 		ask.txns = append(ask.txns, h.txn)
@@ -89,7 +96,11 @@ func (l *leaseIndex) answerShort(now wire.Instant, ask *keysRequest, out *Output
 			return false
 		}
 	}
-	l.reads.confirm(now, ask.from, resp, out)
+	if ask.closed {
+		l.answer(ask.from, resp, out)
+	} else {
+		l.reads.confirm(now, ask.from, resp, out)
+	}
 	return true
 }
 
@@ -163,4 +174,21 @@ func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
 	default:
 		return leaseResponse(id, max(state.GrantID, 1))
 	}
+}
+
+// AppliedLeaseKeys lists the keys of a lease in what this replica has applied. It returns false
+// unless the replica has all keys up to a revision and hears its leader, or if the list is long.
+func (r *Replica) AppliedLeaseKeys(
+	now wire.Instant, id kv.LeaseID, upTo kv.Revision,
+) (keys [][]byte, ok bool) {
+	if !r.revisions.IsSelfSequenced() || r.role.installing > 0 || !r.HearsLeader(now) ||
+		r.mode.Mode != wire.ModePrimary || r.state.applied.Revision < upTo {
+		return nil, false
+	}
+	keysMax := r.cfg.Bounds.PartKeysMax / shortListPart
+	found := r.leaseIndex.keysResponse(&keysRequest{id: id}, keysMax).Lease
+	if found == nil || found.More {
+		return nil, false
+	}
+	return found.Lease.Keys, true
 }

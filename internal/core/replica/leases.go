@@ -21,6 +21,9 @@ import (
 // Before Activate, the system shard records that the lease has keys in this shard
 // (Attach, Attached), so that a revocation reaches all of them. If a Close arrives
 // meanwhile, the lease does not become active.
+//
+// A transaction in this shard alone need not wait until Activate is applied. Its entry comes later
+// in the same log and term, so it can't commit without it.
 type leaseIndex struct {
 	*group
 	queue  *queue
@@ -29,6 +32,8 @@ type leaseIndex struct {
 	states leaseStates
 	// attaching has the leases with a pending Attach.
 	attaching map[kv.LeaseID]*attaching
+	// activating has the GrantIDs of leases whose Activate is proposed, and not applied yet.
+	activating map[kv.LeaseID]uint64
 	// changes are for the next log entry. waiting are the requests whose changes are
 	// not applied yet.
 	changes []leaseStateChange
@@ -40,7 +45,7 @@ type leaseIndex struct {
 // attaching is a lease that is becoming active.
 type attaching struct {
 	seq     uint64
-	waiting []Origin
+	waiting []leaseStateWait
 	// closed is the highest GrantID for which the lease was closed meanwhile.
 	closed uint64
 }
@@ -49,6 +54,8 @@ type attaching struct {
 type leaseStateWait struct {
 	from  Origin
 	since wire.Instant
+	// early is true if it waits only for the proposal.
+	early bool
 	leaseStateChange
 }
 
@@ -71,6 +78,16 @@ func (l *leaseIndex) load() error {
 
 // Active implements mvcc.Leases: whether a key can be attached to a lease.
 func (l *leaseIndex) Active(_ []byte, id kv.LeaseID) bool {
+	if grantID, ok := l.activating[id]; ok {
+		if old, _ := l.states.get(id); (keyspace.LeaseState{GrantID: grantID}).Follows(old) {
+			return true
+		}
+	}
+	return l.isActive(id)
+}
+
+// isActive reports whether the applied state of a lease is active.
+func (l *leaseIndex) isActive(id kv.LeaseID) bool {
 	m, known := l.states.get(id)
 	return known && !m.Closing
 }
@@ -79,7 +96,7 @@ func (l *leaseIndex) Active(_ []byte, id kv.LeaseID) bool {
 func (l *leaseIndex) missing(ids []kv.LeaseID) []kv.LeaseID {
 	var list []kv.LeaseID
 	for _, id := range ids {
-		if !l.Active(nil, id) {
+		if !l.isActive(id) {
 			list = append(list, id)
 		}
 	}
@@ -89,6 +106,7 @@ func (l *leaseIndex) missing(ids []kv.LeaseID) []kv.LeaseID {
 // submit handles a data shard's requests about leases.
 func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
 	waits := len(l.waiting) + len(l.keys)
+	w := leaseStateWait{from: from, early: req.Early && req.Op == wire.LeaseActivate}
 	switch {
 	case !l.canServe():
 		l.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
@@ -100,13 +118,13 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 	case req.Op != wire.LeaseActivate && req.Splits != l.state.desc.Splits:
 		l.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
 	case req.Op == wire.LeaseActivate:
-		l.activate(from, req.ID, out)
+		l.activate(w, req.ID, out)
 	case req.Op == wire.LeaseClose:
 		l.noteClosed(req)
-		l.requestState(now, from, leaseStateChange{req.ID, leaseClosing, req.GrantID}, out)
+		l.requestState(now, w, leaseStateChange{req.ID, leaseClosing, req.GrantID}, out)
 	case req.Op == wire.LeaseForget:
 		l.noteClosed(req)
-		l.requestState(now, from, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
+		l.requestState(now, w, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
 	case req.Op == wire.LeaseKeys:
 		l.submitKeys(now, from, req, out)
 	default:
@@ -115,9 +133,10 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 }
 
 // activate makes a lease active, so that keys can be attached to it.
-func (l *leaseIndex) activate(from Origin, id kv.LeaseID, out *Output) {
-	if state, known := l.states.get(id); known && !state.Closing {
-		l.answer(from, leaseResponse(id, state.GrantID), out)
+func (l *leaseIndex) activate(w leaseStateWait, id kv.LeaseID, out *Output) {
+	if l.isActive(id) || w.early && l.Active(nil, id) {
+		state, _ := l.states.get(id)
+		l.answer(w.from, leaseResponse(id, max(state.GrantID, l.activating[id])), out)
 		return
 	}
 	if l.attaching[id] == nil {
@@ -128,7 +147,7 @@ func (l *leaseIndex) activate(from Origin, id kv.LeaseID, out *Output) {
 		l.attaching[id] = a
 		out.Attaches = append(out.Attaches, Attach{Shard: l.cfg.Shard, ID: id, seq: a.seq})
 	}
-	l.attaching[id].waiting = append(l.attaching[id].waiting, from)
+	l.attaching[id].waiting = append(l.attaching[id].waiting, w)
 }
 
 // noteClosed records that a lease was closed while it is becoming active.
@@ -146,26 +165,29 @@ func (l *leaseIndex) attached(now wire.Instant, at Attach, resp *wire.Response, 
 		return // of an earlier term
 	}
 	delete(l.attaching, at.ID)
-	for _, from := range a.waiting {
+	for _, w := range a.waiting {
 		switch {
 		case resp.Code != wire.CodeOK:
-			l.answer(from, &wire.Response{Code: resp.Code, Text: resp.Text}, out)
+			l.answer(w.from, &wire.Response{Code: resp.Code, Text: resp.Text}, out)
 		case resp.Lease == nil || resp.Lease.GrantID <= a.closed:
-			l.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+			l.answer(w.from, &wire.Response{Code: wire.CodeRetry}, out)
 		default:
-			l.requestState(now, from, leaseStateChange{at.ID, leaseActive, resp.Lease.GrantID}, out)
+			l.requestState(now, w, leaseStateChange{at.ID, leaseActive, resp.Lease.GrantID}, out)
 		}
 	}
 }
 
 // requestState proposes a lease's state, and answers once it is applied.
-func (l *leaseIndex) requestState(now wire.Instant, from Origin, m leaseStateChange, out *Output) {
+func (l *leaseIndex) requestState(
+	now wire.Instant, w leaseStateWait, m leaseStateChange, out *Output,
+) {
 	if l.stateReached(m) {
-		l.reads.confirm(now, from, l.stateResponse(m), out)
+		l.reads.confirm(now, w.from, l.stateResponse(m), out)
 		return
 	}
 	l.changes = append(l.changes, m)
-	l.waiting = append(l.waiting, leaseStateWait{from, now, m})
+	w.since, w.leaseStateChange = now, m
+	l.waiting = append(l.waiting, w)
 }
 
 // stateReached reports whether a lease has this state or a later one.
@@ -180,7 +202,7 @@ func (l *leaseIndex) stateReached(m leaseStateChange) bool {
 // stateResponse returns the answer once a state is reached. A lease that was to be active may be
 // closed by then, or since before a recovery.
 func (l *leaseIndex) stateResponse(m leaseStateChange) *wire.Response {
-	if m.op == leaseActive && !l.Active(nil, m.id) {
+	if m.op == leaseActive && !l.isActive(m.id) {
 		return &wire.Response{Code: wire.CodeRetry}
 	}
 	return leaseResponse(m.id, m.grantID)
@@ -191,15 +213,34 @@ func (l *leaseIndex) proposeChanges(out *Output) {
 	if len(l.changes) == 0 {
 		return
 	}
-	data := appendLeaseStates(nil, l.changes)
+	changes := l.changes
 	l.changes = nil
-	if l.role.serving && l.proposeEntry(data) {
+	if l.role.serving && l.proposeEntry(appendLeaseStates(nil, changes)) {
+		l.proposed(changes, out)
 		return
 	}
 	for _, w := range l.waiting { // changes that are in the log already still take effect
 		l.answer(w.from, &wire.Response{Code: wire.CodeRetry}, out)
 	}
 	l.waiting = nil
+}
+
+// proposed lets transactions use the leases that are becoming active.
+func (l *leaseIndex) proposed(changes []leaseStateChange, out *Output) {
+	if l.activating == nil {
+		l.activating = map[kv.LeaseID]uint64{}
+	}
+	for _, m := range changes {
+		if m.op == leaseActive {
+			l.activating[m.id] = m.grantID
+		}
+	}
+	l.waiting = slices.DeleteFunc(l.waiting, func(w leaseStateWait) bool {
+		if w.early {
+			l.answer(w.from, leaseResponse(w.id, w.grantID), out)
+		}
+		return w.early
+	})
 }
 
 // committed answers the requests whose state is applied.
@@ -238,8 +279,8 @@ func (l *leaseIndex) tick(now wire.Instant, out *Output) {
 // retried.
 func (l *leaseIndex) stepDown(out *Output) {
 	for _, id := range slices.Sorted(maps.Keys(l.attaching)) {
-		for _, from := range l.attaching[id].waiting {
-			l.refuse(from, out)
+		for _, w := range l.attaching[id].waiting {
+			l.refuse(w.from, out)
 		}
 	}
 	for _, w := range l.waiting {
@@ -248,7 +289,7 @@ func (l *leaseIndex) stepDown(out *Output) {
 	for _, ask := range l.keys {
 		l.refuse(ask.from, out)
 	}
-	l.attaching, l.changes, l.waiting, l.keys = nil, nil, nil, nil
+	l.attaching, l.activating, l.changes, l.waiting, l.keys = nil, nil, nil, nil, nil
 }
 
 // apply stores states. A state that is older than the current one has no effect.
@@ -258,6 +299,7 @@ func (l *leaseIndex) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 		return err
 	}
 	for _, m := range states {
+		delete(l.activating, m.id)
 		old, known := l.states.get(m.id)
 		next := keyspace.LeaseState{GrantID: m.grantID, Closing: m.op == leaseClosing}
 		switch {

@@ -268,6 +268,10 @@ type Lease struct {
 	Next bool
 	// Epoch is 0 in a client's request. A follower grants and revokes with that of its mode.
 	Epoch uint64
+	// Early saves a round trip. LeaseKeepAlive and LeaseTimeToLive then have the revision that the
+	// leader knows, which may not be the last. LeaseActivate is answered once it is proposed, which
+	// is enough for a transaction in that shard alone. Earlier versions ignore it.
+	Early bool
 }
 
 // Once reports whether the request must not be sent twice. It is false for nil.

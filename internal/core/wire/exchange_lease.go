@@ -16,6 +16,7 @@ const (
 	leaseFrom    = 7<<2 | kindBytes
 	leaseNext    = 8<<2 | kindUint
 	leaseEpoch   = 9<<2 | kindUint
+	leaseEarly   = 10<<2 | kindUint
 
 	leaseResponseLease   = 1<<2 | kindStruct
 	leaseResponseIDs     = 2<<2 | kindBytes
@@ -52,6 +53,7 @@ func appendLease(buf []byte, q *Lease) []byte {
 	buf = appendBytes(buf, leaseFrom, q.From)
 	buf = appendBool(buf, leaseNext, q.Next)
 	buf = appendUint(buf, leaseEpoch, q.Epoch)
+	buf = appendBool(buf, leaseEarly, q.Early)
 	return appendEnd(buf)
 }
 
@@ -75,6 +77,8 @@ func (r *reader) lease() *Lease {
 			out.Splits = r.uint()
 		case leaseFrom:
 			out.From = r.bytes()
+		case leaseEarly:
+			out.Early = r.bool()
 		case leaseNext:
 			out.Next = r.bool()
 		default:

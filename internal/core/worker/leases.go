@@ -103,7 +103,7 @@ func (cs *calls) activate(
 	then func(now wire.Instant, err error),
 ) {
 	req := Request{
-		Lease:    &wire.Lease{Op: wire.LeaseActivate, ID: id},
+		Lease:    &wire.Lease{Op: wire.LeaseActivate, ID: id, Early: c.coordinator == nil},
 		Deadline: c.req.Deadline, account: c.req.account,
 	}
 	cs.submitOwn(now, shard, req, func(now wire.Instant, r Reply) {
