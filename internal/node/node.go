@@ -166,6 +166,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Self:     n.self,
 		Listen:   n.cfg.Listen,
 		Listener: n.cfg.Listener,
+		Dial:     n.cfg.hooks.dial,
 		Plain:    n.cfg.Cluster.Plain, ReusePort: n.cfg.ReusePort,
 		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
 		Formats: peerFormats,

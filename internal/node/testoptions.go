@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 // testHooks are settings for tests. Zero fields are the defaults.
@@ -16,6 +17,7 @@ type testHooks struct {
 	// fs has the directory; clock replaces the machine's clock.
 	fs      vfs.FS
 	clock   func() wire.Instant
+	dial    transport.Dialer
 	bounds  replica.Bounds
 	watches watch.Bounds
 	// electionTicks replaces the default of replica.DefaultTiming: with many, a busy
@@ -43,6 +45,8 @@ type TestOptions struct {
 	Files vfs.FS
 	// Clock never goes back. It is read from any goroutine.
 	Clock func() wire.Instant
+	// Dial connects to other nodes.
+	Dial transport.Dialer
 	// LogKeepEntries is the number of log entries that a shard keeps for slow
 	// followers, and PartBytes the size of memtables and log segments. With low values,
 	// logs are truncated and followers need snapshots all the time.
@@ -53,7 +57,7 @@ type TestOptions struct {
 // SetTestOptions applies o.
 func (c *Config) SetTestOptions(o TestOptions) {
 	c.hooks = testHooks{
-		fs: o.Files, clock: o.Clock,
+		fs: o.Files, clock: o.Clock, dial: o.Dial,
 		memtableBytes: uint64(o.PartBytes), segmentBytes: o.PartBytes,
 	}
 	if o.LogKeepEntries > 0 {

@@ -19,8 +19,14 @@ type network interface {
 	dial(ctx context.Context, address string) (net.Conn, error)
 }
 
+// Dialer connects to a peer address.
+type Dialer func(ctx context.Context, address string) (net.Conn, error)
+
 // tcp is the real network, with Unix sockets. Go sets TCP_NODELAY on every connection.
-type tcp struct{ reusePort bool }
+type tcp struct {
+	reusePort bool
+	dialer    Dialer
+}
 
 func (n tcp) listen(address string) (net.Listener, error) {
 	l, err := netaddr.Split(address)[0].Listen(n.reusePort)
@@ -35,7 +41,10 @@ func (n tcp) listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-func (tcp) dial(ctx context.Context, address string) (net.Conn, error) {
+func (n tcp) dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.dialer != nil {
+		return n.dialer(ctx, address)
+	}
 	conn, err := netaddr.Dial(ctx, address)
 	if err == nil {
 		portmux.LimitUnsent(conn) // short messages can only overtake what is still in the queue

@@ -50,6 +50,8 @@ type Options struct {
 	Limits Limits
 	Timing Timing
 
+	// Dial, unless nil, replaces TCP for connections to other nodes.
+	Dial Dialer
 	// network is TCP, except in tests.
 	network network
 }
@@ -192,7 +194,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.network == nil {
-		o.network = tcp{reusePort: o.ReusePort}
+		o.network = tcp{reusePort: o.ReusePort, dialer: o.Dial}
 	}
 	return o
 }

@@ -103,6 +103,7 @@ var floors = map[string]int{
 	"internal/testing/nodetest":  15, // clusters of real processes, killed under load
 	"internal/testing/etcdtest":  15, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
+	"internal/testing/trips":     0,  // the requests whose round trips are counted
 	"internal/testing/plot":      0,  // pictures of what happened over time
 	"internal/testing/netlab":    0,  // hosts in network namespaces, and a network with faults
 	"internal/testing/scenarios": 16, // schedules on simulated clusters; bugs of other systems
