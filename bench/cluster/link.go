@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,7 +20,7 @@ const (
 type link struct {
 	listener net.Listener
 	target   string
-	delay    time.Duration
+	delay    atomic.Int64 // a time.Duration
 	running  sync.WaitGroup
 }
 
@@ -34,9 +35,17 @@ func newLink(address, target string, roundTrip time.Duration) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{listener: listener, target: target, delay: roundTrip / 2}
+	l := &link{listener: listener, target: target}
+	l.delay.Store(int64(roundTrip / 2))
 	l.running.Go(l.accept)
 	return l, nil
+}
+
+// SetRoundTrip changes the round trip between the members that StartApart has started.
+func (c *Cluster) SetRoundTrip(roundTrip time.Duration) {
+	for _, l := range c.links {
+		l.delay.Store(int64(roundTrip / 2))
+	}
 }
 
 // close waits until the connections have ended, which they do with their processes.
@@ -73,7 +82,8 @@ func (l *link) pass(from io.Reader, to net.Conn) {
 			if err != nil {
 				return
 			}
-			pieces <- piece{time.Now().Add(l.delay), bytes.Clone(buffer[:n])}
+			due := time.Now().Add(time.Duration(l.delay.Load()))
+			pieces <- piece{due, bytes.Clone(buffer[:n])}
 		}
 	})
 	l.running.Go(func() {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -40,6 +41,19 @@ func (e Etcd) Command(m Member, all []Member) *exec.Cmd {
 			"--peer-client-cert-auth")
 	}
 	return exec.Command(e.Binary, append(args, e.Flags...)...)
+}
+
+// DropIn is miruvor etcd, with the flags of an Etcd whose Binary is Miruvor's.
+type DropIn struct{ Etcd }
+
+// Name is miruvor etcd.
+func (DropIn) Name() string { return "miruvor etcd" }
+
+// Command has addresses and a directory.
+func (d DropIn) Command(m Member, all []Member) *exec.Cmd {
+	cmd := d.Etcd.Command(m, all)
+	cmd.Args = slices.Insert(cmd.Args, 1, "etcd")
+	return cmd
 }
 
 // Miruvor is what this repository builds. SplitAt are the keys that part its shards.
