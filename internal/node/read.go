@@ -93,7 +93,7 @@ func (s *store) refreshRevision(ctx context.Context, req kv.RangeRequest) bool {
 	if at := s.refreshAt.Load(); at != nil && began.Before(*at) && known != 0 {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, behindMax)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timers.Beyond(behindMax))
 	defer cancel()
 	req.Serializable = false
 	resp, err := s.Range(ctx, req)
