@@ -21,6 +21,7 @@ func (c *finalChecks) checkLeftovers() error {
 	for _, n := range c.nodes {
 		end = max(end, soonest+2*n.clock.lost)
 	}
+	c.cfg.RoundTrip = 0 // or some node always waits for an answer
 	for ; err != nil && c.now < end; err = c.leftover() {
 		c.runFor(5 * time.Millisecond)
 	}

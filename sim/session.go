@@ -30,7 +30,10 @@ func (c *tenant) checkSessions() {
 	holder.do(func() *Op {
 		return single(kv.Op{Put: &kv.PutRequest{Key: key, Lease: holder.lease}})
 	})
-	needsAll := func(s placement.Shard) bool { return len(s.Nodes) < 3 }
+	needsAll := func(s placement.Shard) bool {
+		r := c.leader(s.ID)
+		return r == nil || min(len(s.Nodes), r.Descriptor().Voters()) < 3
+	}
 	if !slices.ContainsFunc(c.allShards(), needsAll) {
 		leader.crash(100)
 	}
