@@ -24,7 +24,7 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 			return a.txnByRanges(ctx, req)
 		}
 		var cancel context.CancelFunc
-		soon, cancel = context.WithTimeout(ctx, leaderWaitMax)
+		soon, cancel = context.WithTimeout(ctx, a.timers.Beyond(leaderWaitMax))
 		defer cancel()
 	}
 	resp, err := a.store.Txn(soon, req)
