@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,22 +25,56 @@ func BuildRocksDB(dir string) (binary string, err error) {
 	return build(dir, "rocksdb", "..", ".", "CGO_ENABLED=1", "GOFLAGS=-tags=rocksdb")
 }
 
+// BuildCommit makes dir/bin/COMMIT of a commit of this repository.
+func BuildCommit(dir, commit string) (binary string, err error) {
+	root, err := moduleDir("..")
+	if err != nil {
+		return "", err
+	}
+	source, err := os.MkdirTemp("", "miruvor-source-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(source)) }()
+	archive := filepath.Join(source, "source.tar")
+	for _, args := range [][]string{
+		{"git", "-C", root, "archive", "-o", archive, "--end-of-options", commit},
+		{"tar", "-C", source, "-xf", archive},
+	} {
+		if said, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("commit %s: %w: %s", commit, err, bytes.TrimSpace(said))
+		}
+	}
+	return build(dir, commit, source, ".", "CGO_ENABLED=0")
+}
+
 // BuildEtcd makes dir/bin/etcd of the pinned version.
 func BuildEtcd(dir string) (binary string, err error) {
 	return build(dir, "etcd", ".", "./etcdserver", "CGO_ENABLED=0")
 }
 
-// build makes dir/bin/name of a package; module is relative to the module bench.
-func build(dir, name, module, pkg string, env ...string) (string, error) {
-	binary, err := filepath.Abs(filepath.Join(dir, bin, name))
-	if err != nil {
-		return "", err
+// moduleDir returns the directory of a module, which is absolute or relative to the module bench.
+func moduleDir(module string) (string, error) {
+	if filepath.IsAbs(module) {
+		return module, nil
 	}
 	here, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		return "", fmt.Errorf("not in the module bench: %w", err)
 	}
-	root := filepath.Join(string(bytes.TrimSpace(here)), module)
+	return filepath.Join(string(bytes.TrimSpace(here)), module), nil
+}
+
+// build makes dir/bin/name of a package of a module.
+func build(dir, name, module, pkg string, env ...string) (string, error) {
+	binary, err := filepath.Abs(filepath.Join(dir, bin, name))
+	if err != nil {
+		return "", err
+	}
+	root, err := moduleDir(module)
+	if err != nil {
+		return "", err
+	}
 	cmd := exec.Command("go", "build", "-C", root,
 		"-trimpath", "-ldflags=-s -w", "-o", binary, pkg)
 	cmd.Env = append(os.Environ(), env...)

@@ -16,6 +16,7 @@ import (
 // options are the command's flags.
 type options struct {
 	systems  []string
+	commits  []string // those of the systems that are commits
 	rows     []string
 	measured measured
 	shape    shape
@@ -76,8 +77,9 @@ var systemNames = append(slices.Sorted(maps.Keys(variants)), "etcd")
 func parse(args []string) (*options, error) {
 	o := &options{binaries: map[string]string{}}
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
-	systems := f.String("systems", "miruvor,etcd",
-		"what to measure: "+strings.Join(systemNames, ", "))
+	systems := f.String("systems", "",
+		"what to measure: "+strings.Join(systemNames, ", ")+
+			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
 		"put, put1, hot, skewed, watched, get, sget, mixed, range, page,\n"+
 		"txn, txn5, counter, compact, watch")
@@ -88,6 +90,7 @@ func parse(args []string) (*options, error) {
 	etcd := f.String("etcd", "", "`path` of etcd, else it is built")
 	flags := f.String("miruvor-flags", "", "further `flags` of miruvor start, parted by spaces")
 	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
+	f.Func("commits", "`commits` to build and measure as systems: HEAD,9c5eeddf", o.addCommits)
 	f.Func("curve", "`flag=values`, such as clients=1,64,512: a comparison for each value.\n"+
 		"Further ones change along with the first", o.curve.add)
 	f.Func("sizes", "`clusters` that take turns, as nodes x shards: 3x1,9x9. Reports the CPU of\n"+
@@ -118,7 +121,9 @@ func parse(args []string) (*options, error) {
 	if f.NArg() > 0 {
 		return nil, fmt.Errorf("no argument is expected: %q", f.Args())
 	}
-	o.systems = append(strings.Split(*systems, ","), o.systems...)
+	if *systems != "" || len(o.commits) == 0 {
+		o.systems = append(strings.Split(cmp.Or(*systems, "miruvor,etcd"), ","), o.systems...)
+	}
 	o.rows = strings.Split(*rows, ",")
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
@@ -126,7 +131,7 @@ func parse(args []string) (*options, error) {
 	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants())
 }
 
-// addBuild adds a system with a binary of its own, such as that of an earlier commit.
+// addBuild adds a system with a binary of its own.
 func (o *options) addBuild(text string) error {
 	name, path, _ := strings.Cut(text, "=")
 	if name == "" || path == "" || slices.Contains(systemNames, name) || o.binaries[name] != "" {
@@ -136,12 +141,23 @@ func (o *options) addBuild(text string) error {
 	return nil
 }
 
+// addCommits takes a value of --commits. Each also names files.
+func (o *options) addCommits(list string) error {
+	for commit := range strings.SplitSeq(list, ",") {
+		if commit == "" || strings.Contains(commit, "/") || slices.Contains(systemNames, commit) {
+			return fmt.Errorf("%q can't name a system; give the commit's hash", commit)
+		}
+		o.systems, o.commits = append(o.systems, commit), append(o.commits, commit)
+	}
+	return nil
+}
+
 func (o *options) check() error {
 	for i, s := range o.systems {
 		if slices.Contains(o.systems[:i], s) {
 			return fmt.Errorf("--systems: %q is there twice; --build adds its own name", s)
 		}
-		if !slices.Contains(systemNames, s) && o.binaries[s] == "" {
+		if !slices.Contains(slices.Concat(systemNames, o.commits), s) && o.binaries[s] == "" {
 			return fmt.Errorf("--systems: %q is none of %v", s, systemNames)
 		}
 	}

@@ -15,6 +15,7 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		{"--systems etcd,redis", "redis"},
 		{"--systems etcd,etcd", `"etcd" is there twice`},
 		{"--systems old --build old=/bin/old", `"old" is there twice`},
+		{"--commits HEAD,origin/main", "hash"},
 		{"--rounds 0", "--rounds"},
 		{"--seconds 0.01", "--seconds"},
 		{"--nodes 0", "--nodes"},
@@ -105,5 +106,20 @@ func TestEachSystemRunsInEachSize(t *testing.T) {
 	}
 	if want := []string{"miruvor 3x1", "miruvor 6x9", "etcd 3x1"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestCommitsReplaceTheDefaultSystems(t *testing.T) {
+	for args, want := range map[string][]string{
+		"--commits HEAD,9c5eeddf":          {"HEAD", "9c5eeddf"},
+		"--commits HEAD --systems miruvor": {"miruvor", "HEAD"},
+	} {
+		o, err := parse(strings.Fields(args))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(o.systems, want) {
+			t.Errorf("%s: the systems are %v, want %v", args, o.systems, want)
+		}
 	}
 }

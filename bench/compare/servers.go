@@ -97,6 +97,10 @@ func (o *options) system(name string) (cluster.System, error) {
 	case "rocksdb":
 		build = cluster.BuildRocksDB
 	}
+	if slices.Contains(o.commits, name) {
+		binary = ""
+		build = func(dir string) (string, error) { return cluster.BuildCommit(dir, name) }
+	}
 	if binary == "" {
 		var err error
 		if binary, err = build(o.dir); err != nil {
