@@ -156,7 +156,7 @@ func (n *Node) refuseEarly(from kv.NodeID, m *wire.Message) {
 	}
 }
 
-// send sends messages to a node, which may be this one.
+// send sends messages to a node, which may be this one. The caller may reuse the slice.
 func (n *Node) send(to kv.NodeID, msgs []wire.Message) {
 	if to == n.self.ID {
 		n.dispatch(to, msgs)
@@ -199,8 +199,9 @@ func (n *Node) lost(msgs []wire.Message) {
 			continue
 		}
 		if at := worker.Owner(m.Request.ID); at < len(threads) {
+			kept := *m
 			threads[at].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
-				w.Lost(now, m)
+				w.Lost(now, &kept)
 			}})
 		}
 	}

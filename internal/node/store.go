@@ -164,10 +164,10 @@ func (s *store) doAt(
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= localReadBytes
-	r, err := s.doAdmitted(ctx, shard, req, slot)
+	r, err := s.doAdmitted(ctx, shard, &req, &slot)
 	if errors.Is(err, kv.ErrTooManyRequests) && slot.mayRetry(ctx, &req) &&
 		s.admit(ctx, shard, &req, &slot) == nil {
-		r, err = s.doAdmitted(ctx, shard, req, slot)
+		r, err = s.doAdmitted(ctx, shard, &req, &slot)
 	}
 	s.measured.observeReply(&req, &r, err)
 	s.noteAnswer(&r)
@@ -199,7 +199,7 @@ func (s *store) admit(
 // doAdmitted passes a request to the thread, with a deadline. It releases the slot in
 // any case.
 func (s *store) doAdmitted(
-	ctx context.Context, shard kv.ShardID, req worker.Request, slot limiterSlot,
+	ctx context.Context, shard kv.ShardID, req *worker.Request, slot *limiterSlot,
 ) (worker.Reply, error) {
 	threads, err := s.threads.get(), ctx.Err()
 	switch {
@@ -225,7 +225,7 @@ func (s *store) doAdmitted(
 		return r, r.Err
 	case errors.Is(err, kv.ErrStopped):
 		return r, err
-	case mayWrite(&req):
+	case mayWrite(req):
 		return r, fmt.Errorf("%w: %w", kv.ErrUncertain, err)
 	}
 	return r, fmt.Errorf("%w: %w", kv.ErrTimeout, err)

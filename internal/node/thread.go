@@ -31,6 +31,8 @@ type thread struct {
 	// writesPaused and shedding are set by updateBackpressure. Only the thread's
 	// goroutine uses them.
 	writesPaused, shedding bool
+	// batch is the buffer of send.
+	batch []wire.Message
 	// pressure is the worker's pace.Pressure, for other goroutines.
 	pressure atomic.Uint32
 
@@ -45,6 +47,8 @@ type thread struct {
 // waiter waits for the reply to a request. It releases the limiter's slot. If the
 // caller has given up, the thread does that.
 type waiter struct {
+	// request is read by the worker, when it takes the event.
+	request   worker.Request
 	ch        chan worker.Reply
 	slot      limiterSlot
 	mayWrite  bool
@@ -153,10 +157,10 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	if eff.Map != nil {
 		t.node.shards.Offer(eff.Map)
 	}
-	if len(eff.Births) > 0 || eff.FlushSoon {
+	if births := eff.Births; len(births) > 0 || eff.FlushSoon {
 		t.node.threads.background.Go(func() {
 			if t.node.makeDurable() {
-				t.node.adopt(eff.Births)
+				t.node.adopt(births)
 			}
 		})
 	}
@@ -179,7 +183,7 @@ func (t *thread) mapChanged(m *placement.Map) {
 func (t *thread) send(sends []replica.Send) {
 	for len(sends) > 0 {
 		to := sends[0].To
-		batch := make([]wire.Message, 0, len(sends))
+		batch := t.batch[:0]
 		rest := sends[:0]
 		for _, s := range sends {
 			if s.To == to {
@@ -190,6 +194,8 @@ func (t *thread) send(sends []replica.Send) {
 		}
 		sends = rest
 		t.node.send(to, batch)
+		clear(batch)
+		t.batch = batch
 	}
 }
 
@@ -259,29 +265,34 @@ func (t *thread) refuseAll() {
 // the worker still has the request and its bytes. So the request counts as running
 // until the worker replies.
 func (t *thread) do(
-	ctx context.Context, now wire.Instant, req worker.Request, slot limiterSlot,
+	ctx context.Context, now wire.Instant, req *worker.Request, slot *limiterSlot,
 ) (worker.Reply, error) {
 	w := t.spare.Get().(*waiter)
-	w.slot, w.mayWrite, w.timing = slot, mayWrite(&req), stopwatch.Timing{}
+	w.slot, w.mayWrite, w.timing = *slot, mayWrite(req), stopwatch.Timing{}
 	t.mu.Lock()
 	t.lastID++
-	req.ID = t.lastID
-	t.waiting[req.ID] = w
+	id := t.lastID
+	t.waiting[id] = w
 	t.mu.Unlock()
-	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &req, at: now}) {
-		t.refuse(req.ID, w)
+	w.request = *req
+	w.request.ID = id
+	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &w.request, at: now}) {
+		t.refuse(id, w)
 		return worker.Reply{}, t.node.errStopped()
 	}
 	select {
 	case r := <-w.ch:
 		w.slot.release(&r, r.Err)
-		t.spare.Put(w)
+		if r.Err == nil { // after refuseAll the inbox may still have the request
+			w.request = worker.Request{}
+			t.spare.Put(w)
+		}
 		return r, nil
 	case <-ctx.Done():
-		timing := t.abandon(req.ID, w, time.Duration(t.clock.now()-now))
+		timing := t.abandon(id, w, time.Duration(t.clock.now()-now))
 		if req.CountDeadline != 0 {
 			t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
-				w.Cancel(now, req.ID)
+				w.Cancel(now, id)
 			}})
 		}
 		return worker.Reply{Timing: timing}, context.Cause(ctx)

@@ -145,9 +145,11 @@ func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 			mayDelete = false // later ones must not overtake it
 		}
 	}
-	for _, shard := range slices.Sorted(maps.Keys(l.queue.silent)) {
-		if l.plane.appliedMap(sys).Shard(shard) == nil { // nobody asks it any more
-			l.queue.release(shard)
+	if len(l.queue.silent) > 0 { // sorting would allocate in every pass
+		for _, shard := range slices.Sorted(maps.Keys(l.queue.silent)) {
+			if l.plane.appliedMap(sys).Shard(shard) == nil { // nobody asks it any more
+				l.queue.release(shard)
+			}
 		}
 	}
 	// The record of a lease that begins no longer changes. It has the parents of shards that

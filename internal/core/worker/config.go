@@ -140,7 +140,7 @@ type Reply struct {
 }
 
 // Effects are the actions for the caller after a pass, in any order, except that Saves
-// keep theirs. Sends and Replies belong to the worker and are valid until the next pass.
+// keep theirs. The struct, Sends and Replies belong to the worker, and last until the next pass.
 type Effects struct {
 	Sends   []replica.Send
 	Saves   []replica.Save

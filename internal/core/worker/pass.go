@@ -1,8 +1,8 @@
 package worker
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -67,15 +67,16 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 // pendingEffects are the effects that the next pass returns. returned are those of the last one.
 type pendingEffects struct {
 	Effects
-	returned *Effects
+	returned Effects
 }
 
 // takeEffects returns the effects of this pass. The next one gets the lists of the pass before.
 func (w *Worker) takeEffects() *Effects {
-	eff, spent := new(w.effects.Effects), cmp.Or(w.effects.returned, &Effects{})
-	w.calls.replies = emptied(spent.Replies)
-	w.effects = pendingEffects{Effects: Effects{Sends: emptied(spent.Sends)}, returned: eff}
-	return eff
+	w.calls.replies = emptied(w.effects.returned.Replies)
+	w.effects = pendingEffects{
+		Effects: Effects{Sends: emptied(w.effects.returned.Sends)}, returned: w.effects.Effects,
+	}
+	return &w.effects.returned
 }
 
 // emptied returns the memory of a list, to use it again.
@@ -138,8 +139,8 @@ func (w *Worker) passCounts() {
 
 // deliver passes answers on to this worker's own calls, and sends the others.
 func (w *Worker) deliver(now wire.Instant) bool {
-	answers := w.out.Answers
-	w.out.Answers = nil
+	answers := slices.Clone(w.out.Answers) // messages point into it
+	w.out.Answers = emptied(w.out.Answers)
 	for i := range answers {
 		a := &answers[i]
 		if a.Node == w.cfg.Node && Owner(a.Response.ID) == w.cfg.Slot.Index {
@@ -192,6 +193,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 			w.effects.WakeAt = at
 		}
 	}
-	w.out.Sends, w.out.Saves, w.out.Streams, w.out.Births = emptied(w.out.Sends), nil, nil, nil
+	w.out.Sends, w.out.Saves = emptied(w.out.Sends), emptied(w.out.Saves)
+	w.out.Streams, w.out.Births = nil, nil
 	w.out.FlushSoon = false
 }

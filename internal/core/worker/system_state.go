@@ -80,7 +80,7 @@ func (o *systemMonitor) update(now wire.Instant) *SystemState {
 		return nil
 	}
 	o.published = s
-	return &s
+	return new(s)
 }
 
 // isServedHere reports whether this worker serves the system shard.
