@@ -101,6 +101,7 @@ var floors = map[string]int{
 	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
 	"internal/cli/bench":         8,  // load over HTTP
 	"internal/testing/nodetest":  15, // clusters of real processes, killed under load
+	"internal/testing/costtest":  15, // allocations and messages of a request
 	"internal/testing/etcdtest":  15, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
 	"internal/testing/trips":     0,  // the requests whose round trips are counted
