@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -91,6 +92,15 @@ func (n *node) upgrade() {
 	}
 }
 
+// mayUse reports whether any node would let a client use a feature. Package node checks some
+// features before a request reaches the core.
+func (c *cluster) mayUse(f feature.Feature) bool {
+	return c.cfg.UpgradeFrom == 0 || slices.ContainsFunc(c.order, func(id kv.NodeID) bool {
+		n := c.nodes[id]
+		return n.serves() && n.threads[0].worker.Replicas().Support().Has(f)
+	})
+}
+
 // checkKnowsMessage fails if the node's release would misread a message, or stop at it. Requests
 // that it would merely refuse are allowed.
 func (n *node) checkKnowsMessage(m *wire.Message) {
@@ -102,6 +112,10 @@ func (n *node) checkKnowsMessage(m *wire.Message) {
 			if e.GetType() == raftpb.EntryNormal && len(data) > 0 && data[0] > r.entryKindMax {
 				n.c.failf("%v runs %s, and gets a log entry of kind %d", n.id, r.name, data[0])
 			}
+		}
+	case m.Request != nil && m.Request.Lease != nil:
+		if l := m.Request.Lease; l.Op == wire.LeaseGrant && l.ID < 0 {
+			n.c.failf("%v runs %s, and gets a grant of lease %d", n.id, r.name, l.ID)
 		}
 	case m.Request != nil && m.Request.Prepare != nil:
 		if m.Request.Prepare.Primary == kv.SystemShard && !r.systemPrimary {

@@ -15,7 +15,7 @@ func upgrading(from int) Config {
 	cfg.UpgradeFrom = from
 	cfg.Shape, cfg.Sizes = Shape{Nodes: 4, Workers: 1, Shards: 3, Replicas: 3}, ampleSizes()
 	cfg.Load = Load{
-		Clients: 6, Bankers: 3, Clearers: 1, Keys: 12,
+		Clients: 6, Bankers: 3, Clearers: 1, LeaseHolders: 3, Keys: 12,
 		Length: 6 * time.Second, Think: 60 * time.Millisecond,
 	}
 	cfg.Faults = Faults{}
@@ -39,8 +39,7 @@ func TestUpgrades(t *testing.T) {
 
 // A node that tells too high a level gets what it would get if a gate were missing.
 func TestUnknownFeatureFailsTheRun(t *testing.T) {
-	for _, from := range []int{1, 2} {
-		old := releases[from]
+	for from, old := range releases {
 		level := old.level
 		old.level = feature.Current
 		err := run(t, upgrading(from)).Err
