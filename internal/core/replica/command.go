@@ -96,7 +96,9 @@ func decodeEffect(data []byte) (e effect, rest []byte, err error) {
 }
 
 // decodeEffects decodes all effects of an entry.
-func decodeEffects(data []byte) (effects []effect, err error) {
+func decodeEffects(data []byte) ([]effect, error) { return appendDecodedEffects(nil, data) }
+
+func appendDecodedEffects(effects []effect, data []byte) (_ []effect, err error) {
 	for len(data) > 0 && err == nil {
 		var e effect
 		e, data, err = decodeEffect(data)

@@ -121,7 +121,7 @@ func (p *proposals) add(it *pendingTxn) {
 // apply applies the effects of transactions. It writes their history last: the engine inserts
 // neighboring keys faster if they follow one another.
 func (p *proposals) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
-	effects, err := decodeEffects(body)
+	effects, err := appendDecodedEffects(make([]effect, 0, 64), body) // on the stack
 	if err != nil {
 		return err
 	}
