@@ -56,6 +56,7 @@ func startCluster(t *testing.T) *cluster {
 func (c *cluster) start(cfg config.Config) {
 	resolved := must(cfg.Resolve())
 	resolved.Node.Logger = slog.New(slog.DiscardHandler)
+	resolved.Node.Workers = 1 // the default depends on the machine
 	resolved.Node.SetTestOptions(node.TestOptions{
 		Dial: c.dial, Clock: func() wire.Instant { return wire.Instant(time.Now().UnixNano()) },
 	})
