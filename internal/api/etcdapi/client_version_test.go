@@ -14,7 +14,7 @@ import (
 // anything else, so the test calls Admit directly.
 func TestClientVersion(t *testing.T) {
 	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0)
-	g := newAdmitter(kvfake.New(), limiters, t.Context(), electionTimeoutDefault)
+	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	for version, want := range map[string]error{
 		"3.7.3": nil, "": nil, "\xff": rpctypes.ErrGRPCInvalidClientAPIVersion,
 	} {

@@ -15,7 +15,7 @@ import (
 // they don't count for the limits of reads and writes.
 func TestOtherCallsAreBounded(t *testing.T) {
 	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0)
-	g := newAdmitter(kvfake.New(), limiters, t.Context(), electionTimeoutDefault)
+	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
 	var last grpcserver.Slot
 	for i := range othersMax {
