@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,15 +85,20 @@ func liftFences(ctx context.Context, source Source, r *record) (stands bool, _ e
 
 // Alarms implements kv.Maintainer. It lists the fence too.
 func (s *Store) Alarms(ctx context.Context) ([]kv.Alarm, error) {
-	alarms, err := s.Node.Alarms(ctx)
-	if err != nil {
+	var alarms []kv.Alarm
+	var r *record
+	var listErr, readErr error
+	s.cfg.Runtime.Parallel(
+		func() { alarms, listErr = s.Node.Alarms(ctx) },
+		func() { r, readErr = s.read(ctx) },
+	)
+	if err := cmp.Or(listErr, readErr); err != nil {
 		return nil, err
 	}
-	r, err := s.read(ctx)
-	if err == nil && r.state() == kv.Fenced {
+	if r.state() == kv.Fenced {
 		alarms = append(slices.Clip(alarms), r.Fence.alarm())
 	}
-	return alarms, err
+	return alarms, nil
 }
 
 // RaiseAlarm implements kv.Maintainer. For a fence it returns once no write can get a revision.

@@ -1,8 +1,10 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -29,15 +31,8 @@ type clusterServer struct {
 func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
-	// A refresh does not prove a quorum: nodes of earlier versions answer it without one.
 	if r.Linearizable {
-		inTenant, _ := s.api.users.AsNodeInTenant(ctx)
-		if _, err := s.api.currentRevision(inTenant); err != nil {
-			return nil, toEtcdError(err)
-		}
-	}
-	if r.Linearizable && s.refreshMap != nil {
-		if err := s.refreshMap(ctx); err != nil {
+		if err := s.catchUp(ctx); err != nil {
 			return nil, toEtcdError(err)
 		}
 	}
@@ -47,6 +42,20 @@ func (s *clusterServer) MemberList(
 	}
 	// In etcd this header has no revision either.
 	return &pb.MemberListResponse{Header: s.api.header(ctx, 0), Members: members}, nil
+}
+
+// catchUp gets the current members. It reads beside that, since a refresh does not prove a quorum:
+// nodes of earlier versions answer it without one.
+func (s *clusterServer) catchUp(ctx context.Context) error {
+	var refreshed error
+	var refresh sync.WaitGroup
+	if s.refreshMap != nil {
+		refresh.Go(func() { refreshed = s.refreshMap(ctx) })
+	}
+	inTenant, _ := s.api.users.AsNodeInTenant(ctx)
+	_, err := s.api.currentRevision(inTenant)
+	refresh.Wait()
+	return cmp.Or(err, refreshed)
 }
 
 func (s *clusterServer) members(ctx context.Context) ([]*pb.Member, error) {
