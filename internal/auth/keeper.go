@@ -22,6 +22,8 @@ const (
 	ViewTTL = 2 * time.Second
 	// pollTimeout limits one fetch.
 	pollTimeout = time.Second
+	// fetchesMax is the number of concurrent fetches from which on callers wait, and share one.
+	fetchesMax = 4
 	// retryInterval is the pause between failed fetches while a request waits.
 	retryInterval = 50 * time.Millisecond
 	// newestTimeout is how long a call waits for the newest users and roles, while the system
@@ -47,8 +49,8 @@ type Keeper struct {
 	fetches atomic.Uint64
 	// firstFetchDone is closed after the first fetch, successful or not.
 	firstFetchDone chan struct{}
-	// fetching serializes fetches.
-	fetching chan struct{}
+	// fetching bounds the fetches of callers. installing serializes the changes of known.
+	fetching, installing chan struct{}
 	// retrying serializes the changes that have had a conflict.
 	retrying chan struct{}
 	pollNow  chan struct{}
@@ -64,9 +66,10 @@ type Keeper struct {
 func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper {
 	k := &Keeper{
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
-		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, 1),
+		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, fetchesMax),
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
-		retrying: make(chan struct{}, 1), renewals: renewals{due: expiries{}},
+		retrying: make(chan struct{}, 1), installing: make(chan struct{}, 1),
+		renewals: renewals{due: expiries{}},
 	}
 	if r, ok := records.LocalRecord(kv.RecordTokens); ok {
 		k.renewals.install(r)
@@ -96,17 +99,20 @@ func (k *Keeper) Close() {
 	k.stopped.Wait()
 }
 
-// poll refreshes the users and roles until ctx ends.
+// poll refreshes the users and roles until ctx ends. Polls overlap: at a distance, a view would
+// expire before the next one has arrived.
 func (k *Keeper) poll(ctx context.Context) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for first := true; ctx.Err() == nil; first = false {
-		if _, err := k.fetch(ctx, k.fetches.Load()); err != nil && ctx.Err() == nil {
-			k.log.Debug("users and roles not read", "err", err)
-		}
-		if first {
-			close(k.firstFetchDone)
-		}
+		k.stopped.Go(func() {
+			if _, err := k.read(ctx); err != nil && ctx.Err() == nil {
+				k.log.Debug("users and roles not read", "err", err)
+			}
+			if first {
+				close(k.firstFetchDone)
+			}
+		})
 		select {
 		case <-ticker.C:
 		case <-k.pollNow:
@@ -115,8 +121,7 @@ func (k *Keeper) poll(ctx context.Context) {
 	}
 }
 
-// fetch returns a view whose fetch number is greater than after. Concurrent callers share
-// one fetch.
+// fetch returns a view whose fetch number is greater than after.
 func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	select {
 	case k.fetching <- struct{}{}:
@@ -124,12 +129,16 @@ func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}
-	v := k.known.Load()
-	if v != nil && v.fetch > after {
+	if v := k.known.Load(); v != nil && v.fetch > after {
 		return v, nil
 	}
+	return k.read(ctx)
+}
+
+// read fetches the users and roles from the system shard.
+func (k *Keeper) read(ctx context.Context) (*view, error) {
 	begun, number, version := time.Now(), k.fetches.Add(1), uint64(0)
-	if v != nil {
+	if v := k.known.Load(); v != nil {
 		version = v.version
 	}
 	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Beyond(pollTimeout))
@@ -143,7 +152,23 @@ func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	case r.Version < version: // its leader has an earlier version of Miruvor
 		return nil, fmt.Errorf("%w: the system shard has lost the users and roles", kv.ErrNotReady)
 	}
-	if v != nil && r.Version == v.version {
+	select {
+	case k.installing <- struct{}{}:
+		defer func() { <-k.installing }()
+		return k.confirm(r, begun, number)
+	case <-ctx.Done():
+		return nil, k.unknown()
+	}
+}
+
+// confirm takes the result of a fetch. Fetches may end in any order: the newest record is at least
+// as new as any of them has found. The caller holds k.installing.
+func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, error) {
+	v := k.known.Load()
+	if v != nil {
+		begun, number = later(begun, v.confirmed), max(number, v.fetch)
+	}
+	if v != nil && r.Version <= v.version {
 		same := *v
 		same.confirmed, same.fetch = begun, number
 		k.known.Store(&same)
@@ -153,7 +178,7 @@ func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	next.confirmed, next.since, next.fetch = begun, begun, number
+	next.confirmed, next.since, next.fetch = begun, time.Now(), number
 	k.install(next)
 	return next, nil
 }
@@ -189,7 +214,8 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 	}
 }
 
-// install publishes a new view and ends the watches that it forbids. The caller holds k.fetching.
+// install publishes a new view and ends the watches that it forbids. The caller holds
+// k.installing.
 func (k *Keeper) install(v *view) {
 	k.recheckWatches(v) // first, since the new view lets them send what they hold
 	k.updateAccounts(v)

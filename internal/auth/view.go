@@ -16,7 +16,7 @@ type view struct {
 	rights  map[string]*rights
 	routes  *routes
 	// confirmed is the start of the last fetch that found this version current, and fetch
-	// is its number. since is the start of the first such fetch. All are zero for a view
+	// is its number. since is the end of the first such fetch. All are zero for a view
 	// loaded from local storage.
 	confirmed, since time.Time
 	fetch            uint64

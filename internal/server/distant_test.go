@@ -29,6 +29,8 @@ type distant struct {
 	peers map[string]*bufconn.Listener
 	// cut drops all that the servers send to each other.
 	cut atomic.Bool
+	// farther is added to the round trip.
+	farther atomic.Int64
 }
 
 // advance waits in a bubble's virtual time.
@@ -123,7 +125,8 @@ func (d *distant) carry(from, to net.Conn) {
 			return
 		}
 		if !d.cut.Load() {
-			pieces <- piece{time.Now().Add(roundTrip / 2), bytes.Clone(buffer[:n])}
+			delay := (roundTrip + time.Duration(d.farther.Load())) / 2
+			pieces <- piece{time.Now().Add(delay), bytes.Clone(buffer[:n])}
 		}
 	}
 }

@@ -27,7 +27,7 @@ var tripsMax = map[string]map[string][2]int{
 	"revoke":                    {"quorum": {5, 6}, "lease": {5, 6}},
 	"revoke, users":             {"quorum": {7, 10}, "lease": {5, 8}},
 	"lock with a new lease":     {"quorum": {1, 2}, "lease": {1, 2}},
-	"sign-in":                   {"quorum": {2, 4}, "lease": {0, 2}}, // it may wait for a poll
+	"sign-in":                   {"quorum": {1, 2}, "lease": {0, 1}},
 	"300 watches":               {"quorum": {0, 0}, "lease": {0, 0}},
 }
 
@@ -64,6 +64,37 @@ func (d *distant) checkTrips(t *testing.T, mode string, users bool) {
 			}
 		}
 	}
+}
+
+// TestUsersAtADistance checks that a follower's users do not expire between two polls, and that the
+// requests of health checks take no longer than a get.
+func TestUsersAtADistance(t *testing.T) {
+	const far = 700 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		d := startDistant(t, "quorum", 1)
+		conn := d.conns[1]
+		usersErr := trips.NewClient(conn).EnableUsers(t.Context())
+		ctx, err := trips.NewClient(conn).SignIn(t.Context())
+		if err := errors.Join(usersErr, err); err != nil {
+			t.Fatal(err)
+		}
+		d.farther.Store(int64(far - roundTrip))
+		advance(10 * time.Second)
+		last := time.Now()
+		check := func(resp any, err error) {
+			if took := time.Since(last); err != nil || took > far*5/2 {
+				t.Errorf("%T after %v: %v", resp, took, err)
+			}
+			last = time.Now()
+		}
+		for range 3 {
+			check(pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("app/a")}))
+			check(pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{}))
+			check(pb.NewClusterClient(conn).MemberList(ctx,
+				&pb.MemberListRequest{Linearizable: true}))
+			check(trips.NewClient(conn).SignIn(t.Context()))
+		}
+	})
 }
 
 // TestWatchesNeedNoLeader creates and cancels watches at a follower, before and after it is cut
