@@ -153,13 +153,17 @@ func needsNoCheck(r *rights, id kv.LeaseID) bool {
 }
 
 // checkLeaseNearby is checkLease, but needs no round trip if this node's replica allows the lease.
+// That replica may lag, so it only confirms a lease that the user has granted or used here before.
 func (g *Guard) checkLeaseNearby(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
-	if local, ok := g.node.(LocalLeases); ok && r.home.Shard == kv.DefaultTenant && !r.outdated {
+	check := leaseCheck{id, u.Name, r.home.Shard}
+	_, passed := g.leases.last(check)
+	local, isLocal := g.node.(LocalLeases)
+	if passed && isLocal && r.home.Shard == kv.DefaultTenant && !r.outdated {
 		began := time.Now()
 		isForbidden := func(key []byte) bool { return !r.mayWrite(kv.PointRange(key)) }
 		keys, ok := local.LocalLeaseKeys(ctx, id)
 		if ok && !slices.ContainsFunc(keys, isForbidden) {
-			g.leases.remember(leaseCheck{id, u.Name, r.home.Shard}, passedCheck{r, began})
+			g.leases.remember(check, passedCheck{r, began})
 			return nil
 		}
 	}
@@ -212,11 +216,21 @@ func (g *Guard) eachLeaseKey(
 
 // LeaseGrant implements kv.Store. It needs a user.
 func (g *Guard) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	store, err := g.enter(ctx, target{}, anyUser)
+	var user string
+	var has *rights
+	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
+		user, has = u.Name, r
+		return anyUser(u, r)
+	})
 	if err != nil {
 		return kv.Lease{}, err
 	}
-	return store.LeaseGrant(ctx, req)
+	lease, err := store.LeaseGrant(ctx, req)
+	if err == nil && has != nil && !needsNoCheck(has, lease.ID) {
+		// A lease without keys passes. Its first use checks it again.
+		g.leases.remember(leaseCheck{lease.ID, user, has.home.Shard}, passedCheck{rights: has})
+	}
+	return lease, err
 }
 
 // LeaseRevoke implements kv.Store. It needs permission to write all keys of the lease.
