@@ -17,7 +17,7 @@ func TestNodesChange(t *testing.T) {
 			cfg.Shape.Nodes, cfg.Shape.Replicas = 3, 3
 		}
 		cfg.Faults.Remap, cfg.Faults.Place = 0, 0
-		cfg.Faults.Join, cfg.Faults.Lose = 700*time.Millisecond, 3*time.Second
+		cfg.Faults.Join, cfg.Faults.Lose = 700*time.Millisecond, time.Second
 		r := run(t, cfg)
 		joins += int(r.Faults[FaultJoin])
 		losses += int(r.Faults[FaultLose])
