@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.uber.org/zap"
@@ -51,6 +52,12 @@ func TestSidecarsAcceptTheDirectory(t *testing.T) {
 		serves("k=first@2")
 		validate(t, c.Dir)
 	}
+
+	db := backend.NewDefaultBackend(zap.NewNop(), d.join("member/snap/db"))
+	must(t, db.Defrag())
+	must(t, db.Close())
+	serves("k=first@2")
+	validate(t, c.Dir)
 
 	other := newConfig(t, "m1")
 	must(t, os.CopyFS(filepath.Join(other.Dir, "member"), os.DirFS(d.join("member"))))
