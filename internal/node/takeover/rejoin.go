@@ -23,8 +23,7 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 	c, listed := s.cfg, s.cfg.Cluster.Hints
 	own := slices.IndexFunc(listed, func(m node.Member) bool { return m.Name == c.Name })
 	desc, err := s.dir.readDescription()
-	if err != nil || desc == nil || own < 0 || s.ForceNewCluster ||
-		s.dir.has(datadir.EtcdDir, "snap") {
+	if err != nil || desc == nil || own < 0 || s.ForceNewCluster || !s.dir.wasEtcdDirDeleted() {
 		return err
 	}
 	peer, ran := listed[own].Peer, lifecycle.Description{Cluster: desc.Cluster, Node: desc.Node}
@@ -40,7 +39,7 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 		if err := os.MkdirAll(s.dir.staged(datadir.EtcdDir), 0o700); err != nil {
 			return err
 		}
-		return s.dir.settle()
+		return errors.Join(s.dir.remove(datadir.EtcdDir, deletedFile), s.dir.settle())
 	})
 }
 

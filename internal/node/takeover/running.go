@@ -89,7 +89,7 @@ func (r *running) Finish(ctx context.Context, n *node.Node) error {
 }
 
 func (r *running) markDirectory() error {
-	err := errors.Join(r.dir.fence(), r.dir.satisfySidecars())
+	err := errors.Join(r.dir.fence(), r.dir.remakeEtcdDir(), r.dir.satisfySidecars())
 	if r.forced {
 		err = errors.Join(err, r.dir.mark(datadir.ForcedFile, ""))
 	}

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -9,8 +10,28 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
+// deletedFile is in a datadir.EtcdDir that an operator has deleted, and the node has made again.
+const deletedFile = ".deleted"
+
+// remakeEtcdDir makes a deleted folder again, or a sidecar would restore over later writes.
+func (d directory) remakeEtcdDir() error {
+	if d.has(datadir.EtcdDir, "snap") {
+		return nil
+	}
+	member := directory{path: d.join(datadir.EtcdDir)}
+	if err := os.MkdirAll(member.path, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(member.mark(deletedFile, ""), d.makeEtcdDir(), syncPath(d.path))
+}
+
+// wasEtcdDirDeleted stays true over restarts, which may come before the member is added again.
+func (d directory) wasEtcdDirDeleted() bool {
+	return !d.has(datadir.EtcdDir, "snap") || d.has(datadir.EtcdDir, deletedFile)
+}
+
 // satisfySidecars makes a node's directory pass for that of an etcd with data. Sidecars delete
-// any other, or restore a backup over it. An operator who has deleted the folder member wants that.
+// any other, or restore a backup over it. A deleted folder stays so until the node has started.
 func (d directory) satisfySidecars() error {
 	if !d.has(datadir.DescriptionFile) || !d.has(datadir.FenceFile) ||
 		!d.has(datadir.EtcdDir, "snap") || datadir.HoldsEtcd(d.path) {

@@ -59,6 +59,10 @@ func TestSidecarsAcceptTheDirectory(t *testing.T) {
 	serves("k=first@2")
 	validate(t, c.Dir)
 
+	must(t, os.RemoveAll(d.join("member")))
+	serves("k=first@2")
+	validate(t, c.Dir)
+
 	other := newConfig(t, "m1")
 	must(t, os.CopyFS(filepath.Join(other.Dir, "member"), os.DirFS(d.join("member"))))
 	if (Options{}).Prepare(t.Context(), other) == nil {

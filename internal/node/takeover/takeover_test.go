@@ -218,7 +218,7 @@ func TestDeletingMemberWipesOnlyWhatIsAddedAgain(t *testing.T) {
 	writeEtcd(t, first.Dir, 1, add(1, first, false), put("k", "restored"))
 	writeEtcd(t, second.Dir, 1, add(1, second, false), put("k", "old"))
 	cluster, _ := run(t, Options{}, first)
-	for _, want := range []string{"k=old@2", "k=old@2", "k=restored@2"} {
+	for i, want := range []string{"k=old@2", "k=old@2", "k=restored@2"} {
 		withPort(t, second).Cluster.Hints = []node.Member{
 			{Name: "m1", Peer: first.AdvertisePeer}, {Name: "m2", Peer: second.AdvertisePeer},
 		}
@@ -230,7 +230,12 @@ func TestDeletingMemberWipesOnlyWhatIsAddedAgain(t *testing.T) {
 		nodes, stop := run(t, Options{}, second)
 		wantKeys(t, nodes[0], want)
 		stop()
-		must(t, os.RemoveAll(filepath.Join(second.Dir, "member")))
+		if i == 0 {
+			must(t, os.RemoveAll(filepath.Join(second.Dir, "member")))
+		}
+	}
+	if (directory{path: second.Dir}).wasEtcdDirDeleted() {
+		t.Error("one deletion would wipe the node twice")
 	}
 }
 
