@@ -104,4 +104,6 @@ type EtcdAnswer struct {
 	Err           error     `json:"-"`
 	// RunsEtcd is true if Err says that etcd has answered.
 	RunsEtcd bool `json:"-"`
+	// FailsTLS is true if Err says that the member runs, but TLS with it fails.
+	FailsTLS bool `json:"-"`
 }

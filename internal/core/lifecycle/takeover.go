@@ -171,6 +171,11 @@ func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, newest 
 		switch a := answers[m.Peer]; {
 		case a.RunsEtcd:
 			return fmt.Sprintf("%v: %v. etcd's files here are unchanged", m, a.Err)
+		case a.FailsTLS:
+			return fmt.Sprintf("%v, which runs, but TLS with it fails (%v). Give each member a "+
+				"peer certificate for its host, from a CA that all trust. Unlike in etcd, these "+
+				"count at http URLs too; to let anybody in there, run all members with "+
+				"MIRUVOR_ALLOW_PLAINTEXT=true", m, a.Err)
 		case a.Err != nil:
 			reason = a.Err.Error()
 		case a.State != nil, a.Takeover != nil:

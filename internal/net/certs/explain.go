@@ -31,6 +31,12 @@ func Explain(err error) error {
 	return err
 }
 
+// IsExplained reports whether Explain has recognized err as that of a handshake.
+func IsExplained(err error) bool {
+	_, ok := errors.AsType[*explained](err)
+	return ok
+}
+
 func explain(err error) string {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return "the other side does not speak TLS"

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // With Options.TLS, connections begin with a TLS handshake, and all frames are inside.
@@ -70,6 +72,15 @@ func (t *Transport) encrypt(ctx context.Context, c *conn, p *peer, address strin
 	return refuse("%v", err)
 }
 
+// demandsTLS ends the refusal of a connection without TLS. The other side matches on it.
+const demandsTLS = "speaks TLS, and the other node does not: give both --peer-ca-file"
+
+// FailsTLS reports whether a question has reached the other side, and has failed because of TLS.
+func FailsTLS(err error) bool {
+	r, refused := errors.AsType[*refusal](err)
+	return refused && strings.HasSuffix(r.text, demandsTLS) || certs.IsExplained(err)
+}
+
 // acceptTLS starts TLS on a connection that another node dialled, if this node uses it.
 func (t *Transport) acceptTLS(c *conn) error {
 	first := c.firstBytes()
@@ -81,8 +92,7 @@ func (t *Transport) acceptTLS(c *conn) error {
 	case t.opts.TLS == nil || !isTLS && t.opts.mayBePlain(c.address):
 		return nil
 	case !isTLS:
-		return refuse("%s speaks TLS, and the other node does not: give both --peer-ca-file",
-			t.name())
+		return refuse("%s %s", t.name(), demandsTLS)
 	}
 	err := c.startTLS(t.opts.TLS.Server)
 	if err == nil || errors.Is(err, errClosedByPeer) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node"
@@ -77,5 +78,23 @@ func TestEtcdIsRecognizedWithoutTLS(t *testing.T) {
 	_, err := s.ask(t.Context(), etcd.Listener.Addr().String(), question{})
 	if !errors.Is(err, transport.ErrEtcdPeer) {
 		t.Error(err)
+	}
+}
+
+func TestAMemberWithAWrongCertificateIsNotCalledLost(t *testing.T) {
+	t.Parallel()
+	c := withCertificate(t, "wrong.test")
+	run(t, Options{}, c)
+	members := []lifecycle.EtcdMember{{ID: 1, Name: "m1", Peer: c.AdvertisePeer}, {ID: 2}}
+	for _, open := range []bool{false, true} {
+		r := &rounds{start: &start{cfg: newConfig(t, "m2")}, began: time.Now()}
+		r.cfg.Cluster = c.Cluster
+		must(t, Options{AllowPlaintext: open}.Prepare(t.Context(), r.cfg))
+		r.election.Own = lifecycle.EtcdState{Self: members[1], Members: members}
+		r.step.Ask = []string{c.AdvertisePeer}
+		if got := r.next(t.Context()).Waiting; !strings.Contains(got, "ALLOW_PLAINTEXT") ||
+			strings.Contains(got, "--force-new-cluster") {
+			t.Errorf("it waits for %s", got)
+		}
 	}
 }

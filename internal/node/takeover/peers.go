@@ -74,6 +74,7 @@ func (s *start) askAll(ctx context.Context, addresses []string) map[string]answe
 				err = json.Unmarshal(data, &a)
 			}
 			a.Err, a.RunsEtcd = err, errors.Is(err, transport.ErrEtcdPeer)
+			a.FailsTLS = transport.FailsTLS(err)
 			mu.Lock()
 			defer mu.Unlock()
 			answers[address] = a
