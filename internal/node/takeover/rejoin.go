@@ -3,11 +3,13 @@ package takeover
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -43,16 +45,44 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 	})
 }
 
-// advertiseAsAdded makes a new member advertise its address in the list of members, if it was added
-// with that. etcd allows a host name in one flag, and its IP address in the other.
+// advertiseAsAdded makes a new member advertise the spelling of its address with which it was
+// added. etcd takes a host name and its IP address for the same.
 func (s *start) advertiseAsAdded(ctx context.Context) error {
 	c, listed := s.cfg, s.cfg.Cluster.Hints
 	own := slices.IndexFunc(listed, func(m node.Member) bool { return m.Name == c.Name })
-	if own >= 0 && listed[own].Peer != c.AdvertisePeer && c.Cluster.MustExist &&
-		!c.Cluster.Recorded && s.isAwaited(ctx, listed[own].Peer, lifecycle.Description{}) {
-		c.AdvertisePeer = listed[own].Peer
+	if own < 0 || !c.Cluster.MustExist || c.Cluster.Recorded {
+		return nil
+	}
+	spellings := append([]string{c.AdvertisePeer, listed[own].Peer}, s.resolveOwnAddress(ctx)...)
+	if spellings = slices.Compact(spellings); len(spellings) == 1 {
+		return nil
+	}
+	for _, m := range slices.Concat(listed[:own], listed[own+1:]) {
+		report := s.report(ctx, m.Peer)
+		for _, peer := range spellings {
+			if report.AwaitsAnew(peer, lifecycle.Description{}) {
+				c.AdvertisePeer = peer
+				return nil
+			}
+		}
 	}
 	return nil
+}
+
+// resolveOwnAddress returns the advertised host:port with each IP address of the host.
+func (s *start) resolveOwnAddress(ctx context.Context) (addresses []string) {
+	urls := netaddr.Split(s.cfg.AdvertisePeer)
+	host, port, err := net.SplitHostPort(urls[0].Addr)
+	if err != nil || urls[0].Unix || len(urls) > 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timers.Duration(reportTimeout))
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // a new host may have no record yet
+	for _, ip := range ips {
+		addresses = append(addresses, net.JoinHostPort(ip, port))
+	}
+	return addresses
 }
 
 // isAwaited asks the other members for lifecycle.Report.AwaitsAnew.

@@ -239,6 +239,26 @@ func TestDeletingMemberWipesOnlyWhatIsAddedAgain(t *testing.T) {
 	}
 }
 
+func TestAMemberAddedByIPAddressMayUseItsName(t *testing.T) {
+	t.Parallel()
+	first, second := withPort(t, newConfig(t, "m1")), withPort(t, newConfig(t, "m2"))
+	cluster, _ := run(t, Options{}, first)
+	wantKeys(t, cluster[0])
+	added := second.AdvertisePeer
+	_, err := cluster[0].AddLearner(t.Context(), "", added)
+	must(t, err)
+	second.AdvertisePeer = strings.Replace(added, "127.0.0.1", "localhost", 1)
+	members := []node.Member{
+		{Name: "m1", Peer: first.AdvertisePeer}, {Name: "m2", Peer: second.AdvertisePeer},
+	}
+	second.Cluster.Members, second.Cluster.Hints, second.Cluster.MustExist = members, members, true
+	nodes, _ := run(t, Options{}, second)
+	wantKeys(t, nodes[0])
+	if got := membersOf(t, nodes[0]); len(got) != 2 || got[1].Name != "m2" {
+		t.Errorf("the members are %+v", got)
+	}
+}
+
 func TestSourceReturnsAfterTheOthersHaveGoneOn(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	t.Parallel()
