@@ -86,6 +86,7 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 	next := s.claim(wire.ModeCopying, head)
 	next.StartedOver = why
 	if err = s.replace(ctx, next, snap, wire.ModeFollowing); err == nil {
+		s.verified, s.inDoubt = verifiedKeys{all: true}, false
 		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
 			"took", s.since(began))
 	}

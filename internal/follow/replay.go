@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"bytes"
 	"context"
 	"errors"
 
@@ -153,39 +152,4 @@ func (s *session) send(ctx context.Context, b *batch) error {
 	}
 	s.position = through
 	return nil
-}
-
-// resolve handles a batch that does not follow from this cluster's keys. Either the histories
-// differ, or a transaction has changed a key twice, of which Miruvor sends only the last event.
-// The source's previous revision tells which.
-func (s *session) resolve(ctx context.Context, b *batch, conflict error) error {
-	mark := func(writes []*mvcc.Write, revisions []kv.Revision) error {
-		return s.each(len(writes), func(i int) error {
-			return s.link.markUndoing(ctx, writes[i], revisions[i])
-		})
-	}
-	marked, err := replica.EditChanges(b.changes, mark)
-	switch {
-	case err != nil:
-		return err
-	case bytes.Equal(marked, b.changes):
-		return diverged("%v", conflict)
-	}
-	b.changes = marked
-	return s.send(ctx, b)
-}
-
-// markUndoing sets Undoes if the source shows that a write did not create or delete its key.
-func (l link) markUndoing(ctx context.Context, w *mvcc.Write, rev kv.Revision) error {
-	if w.Undoes || w.Version > 1 {
-		return nil
-	}
-	before, err := l.Range(ctx, kv.RangeRequest{
-		Range: kv.PointRange(w.Key), Revision: rev - 1, KeysOnly: true,
-	})
-	if errors.Is(err, kv.ErrCompacted) {
-		return nil
-	}
-	w.Undoes = err == nil && w.Tombstone == (len(before.KVs) == 0)
-	return err
 }

@@ -89,6 +89,8 @@ type driver struct {
 	copyAt time.Time
 	// needs is how many bytes of the quota the last snapshot needed.
 	needs int64
+	// inDoubt means that a replayed change may be of another history: see resolve.
+	inDoubt bool
 }
 
 func (s *Store) drive(ctx context.Context) {

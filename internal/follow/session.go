@@ -19,6 +19,7 @@ type session struct {
 	position, floor kv.Revision
 	batch           batch
 	leases          leaseMirror
+	verified        verifiedKeys
 	// watch is nil once a response may have been dropped.
 	watch Stream
 	// anywhere means that it replays a file, for which the node need not lead.
@@ -157,6 +158,8 @@ func (s *session) follow(ctx context.Context) error {
 			if err = s.promote(ctx); err == nil {
 				return nil
 			}
+		case began.Before(pollAt) && s.inDoubt:
+			err = s.verifyPage(ctx)
 		case began.Before(pollAt):
 			err = s.receive(ctx, stepPause)
 		default:
@@ -219,7 +222,7 @@ func (s *session) reconcile(ctx context.Context) error {
 	if err == nil {
 		err = s.revokeEnded(ctx, ended)
 	}
-	if err == nil {
+	if err == nil && !s.inDoubt { // a start-over would save the history
 		err = s.mirrorFloor(ctx)
 	}
 	return err
