@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
@@ -263,5 +264,24 @@ func TestFollowsRareWrites(t *testing.T) {
 	b.requireEqual(a, kv.FirstRevision)
 	if saved := must(filepath.Glob(filepath.Join(b.config.Dir, "before-start-*"))); len(saved) > 0 {
 		t.Errorf("it has started over: %v", saved)
+	}
+}
+
+// TestReplayedLeasesAreSound: no shard is told of them, not even one that is split off later.
+func TestReplayedLeasesAreSound(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	lease := must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 600})).ID
+	must(a.tryPut("a", lease))
+	must(a.tryPut("z", lease))
+	b := newCluster(t, "b").follows(a).start()
+	b.promote(follow.Request{})
+	must(b.SplitShard(t.Context(), []byte("m")))
+	for len(must(b.server.Status(t.Context())).Shards) < 3 {
+		b.put("y")
+	}
+	b.stop()
+	if problems := must(repair.Check(b.config.Dir, func(_, _ int64) {})); len(problems) > 0 {
+		t.Error(problems)
 	}
 }

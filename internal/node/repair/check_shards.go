@@ -374,11 +374,13 @@ func (s *checkedShard) takeLease(kind keyspace.Kind, suffix, value []byte) error
 // checkLeases checks that keys are attached only to leases in the shard's metadata: no
 // other lease would ever delete them.
 func (c *checker) checkLeases(s *checkedShard) error {
+	if c.mayHaveReplayed(s) {
+		return nil
+	}
 	last := kv.LeaseID(0)
 	return c.eachIn(keyspace.LeaseIndexSpans(s.id), func(key, _ []byte) error {
 		_, id, user, err := keyspace.ParseLeaseIndexKey(key)
-		// The keys of a follower may come before their lease.
-		granted := s.granted[id] || !s.id.IsTenant() || s.hasMode
+		granted := s.granted[id] || !s.id.IsTenant()
 		if err != nil || id == last || s.leaseStates[id] && granted {
 			return nil // mvcc.Check has reported problems of the index itself
 		}
@@ -390,5 +392,17 @@ func (c *checker) checkLeases(s *checkedShard) error {
 		}
 		return c.report(s.where(), "%q is attached to lease %d, which the shard was not told of",
 			user, id)
+	})
+}
+
+// mayHaveReplayed reports whether a shard may have keys from following, or from the restore of a
+// tenant. They get no lease state, and may come before their lease. Splits and merges pass them on,
+// so only the system shard can rule that out.
+func (c *checker) mayHaveReplayed(s *checkedShard) bool {
+	if s.hasMode || s.id.IsTenant() {
+		return s.hasMode
+	}
+	return !slices.ContainsFunc(c.shards, func(o *checkedShard) bool {
+		return o.id == kv.SystemShard && !o.hasMode
 	})
 }
