@@ -59,7 +59,8 @@ type row struct {
 	// refusal says what a caller has to wait for. It is empty if the cluster does without the
 	// feature, and refuses nothing.
 	refusal string
-	// barsDowngrade is true if earlier releases can't run the cluster after the first use.
+	// barsDowngrade is true if earlier releases can't run the cluster after the first use. It is
+	// for the manual: only a format makes them refuse.
 	barsDowngrade bool
 	// format, unless 0, is that of data directories from then on. Earlier releases refuse it.
 	format int
