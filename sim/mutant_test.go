@@ -17,9 +17,10 @@ const huntSeeds = 150
 // huntFrom has the seeds that last caught the mutants that are hard to find. A hunt begins there,
 // and still tries all seeds if it must.
 var huntFrom = map[mutant.Mutant]uint64{
-	mutant.SkipLeaseCheck: 14, mutant.PromiseNothing: 83, mutant.RenewAfterTransfer: 91,
-	mutant.ForgetVote: 7, mutant.AnswerBeforeRecord: 21, mutant.NoTombstone: 57,
-	mutant.RenewUnlogged: 17, mutant.EndUnclosed: 16, mutant.ForgetFloor: 57,
+	mutant.SkipLeaseCheck: 18, mutant.PromiseNothing: 100, mutant.RenewAfterTransfer: 141,
+	mutant.ForgetVote: 11, mutant.AnswerBeforeRecord: 25, mutant.NoTombstone: 60,
+	mutant.RenewUnlogged: 22, mutant.EndUnclosed: 26, mutant.ForgetFloor: 63,
+	mutant.KeepOverlay: 28,
 }
 
 // TestMutants breaks one rule of the core after the other, and requires that some run

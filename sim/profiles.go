@@ -47,7 +47,10 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 	case mutant.KeepCounts, mutant.KeepLists:
 		cfg.Shape.Shards, cfg.Sizes.Tail = 1, 2
 		cfg.Load.Think, cfg.Load.Keys = 10*time.Millisecond, 8
-	case mutant.SweepReadable, mutant.SweepUnclosed, mutant.ForgetFloor:
+	case mutant.SweepUnclosed: // compactions overtake locks, and reads in many parts
+		cfg.Load.Compactors, cfg.Load.Think, cfg.Load.Keys = 6, 10*time.Millisecond, 24
+		cfg.Sizes.Part, cfg.Faults.Lag = 3, 0.02
+	case mutant.SweepReadable, mutant.ForgetFloor:
 		cfg.Load.Compactors, cfg.Load.Think = 2, 20*time.Millisecond
 	case mutant.TellInFlight, mutant.TellApplied:
 		cfg.Shape.Shards, cfg.Load.Think = 1, 5*time.Millisecond
