@@ -89,7 +89,7 @@ func (b *writer) write(data []byte) error {
 	return nil
 }
 
-// key adds a key, in the order of kv.LeaseID.CompareStored.
+// key adds a key, which must be above the previous one.
 func (b *writer) key(k *kv.KeyValue) error {
 	b.body = appendKey(b.body, k)
 	return b.addedKey(k)
