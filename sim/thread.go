@@ -130,7 +130,8 @@ func (t *wakeTimer) set(n *node, now, at wire.Instant, wake func(time.Duration))
 func (t *thread) pass(now wire.Instant) {
 	t.node.c.observer.saveBeforeGC(t)
 	eff, more := t.worker.Process(now)
-	if t.passes.spins(t.node.c.now, more) {
+	// A driven cluster does all long work at one instant, and stepsMax bounds it.
+	if t.node.c.driven == nil && t.passes.spins(t.node.c.now, more) {
 		t.node.c.failf("a worker of %v spins: %d passes at one instant\n%s", t.node.id, passesMax,
 			sampleStack(func() { t.worker.Process(now) }))
 	}
