@@ -64,10 +64,8 @@ func (v *Verdict) own(c *Call, i int) {
 func (v *Verdict) placeDeletes(deletes []*Call, sightings []placed) {
 	slices.SortFunc(deletes, func(a, b *Call) int { return cmp.Compare(a.Begin, b.Begin) })
 	firstSeen := whenSeen(slices.Concat(sightings, v.placed))
-	for i, e := range v.past.entries {
-		if e.owner != nil {
-			continue
-		}
+	for _, i := range v.unowned() {
+		e := v.past.entries[i]
 		before, seen := v.past.before(i), firstSeen(e.revision)
 		for _, c := range deletes {
 			if c.Begin > seen {
@@ -84,6 +82,22 @@ func (v *Verdict) placeDeletes(deletes []*Call, sightings []placed) {
 			}
 		}
 	}
+}
+
+// unowned returns the entries without an owner. Those that the end of a lease may explain come
+// last, so that they take no delete that another entry needs.
+func (v *Verdict) unowned() []int {
+	var first, last []int
+	for i, e := range v.past.entries {
+		switch {
+		case e.owner != nil:
+		case v.ends(i) == 0:
+			first = append(first, i)
+		default:
+			last = append(last, i)
+		}
+	}
+	return append(first, last...)
 }
 
 // mayRemove reports whether the call has an action that may delete the key.
