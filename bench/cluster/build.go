@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"testing"
 )
 
 // bin is where in the directory of a run the binaries are; the nodes are in directories
@@ -16,7 +17,7 @@ const bin = "bin"
 // BuildMiruvor makes dir/bin/miruvor of this repository, as releases are made, and returns
 // its path. It works wherever in the module bench it is called.
 func BuildMiruvor(dir string) (binary string, err error) {
-	return build(dir, "miruvor", "..", ".", "CGO_ENABLED=0")
+	return build(dir, "miruvor", "..", ".")
 }
 
 // BuildRocksDB makes dir/bin/rocksdb of this repository, which has RocksDB as well. That and
@@ -45,12 +46,12 @@ func BuildCommit(dir, commit string) (binary string, err error) {
 			return "", fmt.Errorf("commit %s: %w: %s", commit, err, bytes.TrimSpace(said))
 		}
 	}
-	return build(dir, commit, source, ".", "CGO_ENABLED=0")
+	return build(dir, commit, source, ".")
 }
 
 // BuildEtcd makes dir/bin/etcd of the pinned version.
 func BuildEtcd(dir string) (binary string, err error) {
-	return build(dir, "etcd", ".", "./etcdserver", "CGO_ENABLED=0")
+	return build(dir, "etcd", ".", "./etcdserver")
 }
 
 // moduleDir returns the directory of a module, which is absolute or relative to the module bench.
@@ -75,8 +76,12 @@ func build(dir, name, module, pkg string, env ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.Command("go", "build", "-C", root,
-		"-trimpath", "-ldflags=-s -w", "-o", binary, pkg)
+	args := []string{"build", "-C", root, "-ldflags=-s -w", "-o", binary}
+	// Tests measure nothing, and with the flags of a release they would compile all packages again.
+	if !testing.Testing() {
+		args, env = append(args, "-trimpath"), append([]string{"CGO_ENABLED=0"}, env...)
+	}
+	cmd := exec.Command("go", append(args, pkg)...)
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
