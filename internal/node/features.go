@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -22,13 +24,22 @@ func (s *store) Support() feature.Support {
 	return levels.Support(s.shards.Map())
 }
 
-// require refuses a client's request that needs a feature which the cluster may not use. The error
-// is kv.ErrInvalid, because etcd's API would turn kv.ErrNotReady into "no leader".
-func (s *store) require(f feature.Feature) error {
+// use is called before each request that needs a feature with a format. The first call records the
+// format in the shard map, so that no node can go back to a release without the feature.
+//
+// A refusal is kv.ErrInvalid, because etcd's API would turn kv.ErrNotReady into "no leader".
+func (s *store) use(ctx context.Context, f feature.Feature) error {
+	if s.shards.Map().Format() >= f.Format() {
+		return nil
+	}
 	if err := s.Support().Check(f); err != nil {
 		return kv.Because(kv.ErrInvalid, "%v", err)
 	}
-	return nil
+	change := func(m *placement.Map) (placement.Map, error) { return m.Use(f), nil }
+	if err := s.admin.changeMap(ctx, change); err != nil {
+		return err
+	}
+	return s.dir.RaiseFormat(f.Format()) // the other nodes follow the map
 }
 
 // peerFormats are the data formats that the node tells its peers.
@@ -36,9 +47,10 @@ var peerFormats = wire.Formats{Min: member.Format, Max: uint32(feature.FormatMax
 
 // checkRelease refuses a node that could not apply the log of a cluster with this map.
 func checkRelease(m *placement.Map, hello *wire.Hello) error {
-	if m.System.LastTenant != 0 && int(hello.Formats.Max) < feature.Tenants.Format() {
-		return kv.Invalid("the cluster has had tenants, which the version of Miruvor on %s does "+
-			"not support: upgrade it to %s or later", hello.Node.Name, feature.Tenants.Release())
+	if format := m.Format(); int(hello.Formats.Max) < format {
+		return kv.Invalid("the cluster has used features that the version of Miruvor on %s does "+
+			"not support: upgrade it to %s or later", hello.Node.Name,
+			feature.WithFormat(format).Release())
 	}
 	return nil
 }
@@ -46,7 +58,7 @@ func checkRelease(m *placement.Map, hello *wire.Hello) error {
 // allowTenants prepares the directory for tenants, and reports whether it could. If not, the node
 // fails.
 func (r *resources) allowTenants() bool {
-	err := r.dir.AllowTenants()
+	err := r.dir.RaiseFormat(feature.Tenants.Format())
 	if err != nil {
 		r.fail(err)
 	}

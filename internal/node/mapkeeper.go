@@ -46,8 +46,8 @@ func (k *mapKeeper) follow() error {
 		return nil // the node stops (package lifecycle)
 	}
 	k.setPeers(m)
-	if m.System.LastTenant != 0 && !k.allowTenants() {
-		return nil
+	if err := k.dir.RaiseFormat(m.Format()); err != nil {
+		return err
 	}
 	// node.json comes last: a node that has it needs the map to start.
 	if err := lifecycle.KeepMap(k.engine, m); err != nil {

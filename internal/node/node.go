@@ -120,8 +120,9 @@ func newNode(r *resources) *Node {
 	n := &Node{resources: r}
 	n.space = &space{resources: r}
 	n.membership = newMembership(r)
+	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.store = &store{
-		resources: r, space: n.space, membership: n.membership,
+		resources: r, space: n.space, membership: n.membership, admin: n.clusterAdmin,
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),
 	}
 	n.space.raiseAlarm = n.store.RaiseAlarm
@@ -129,7 +130,6 @@ func newNode(r *resources) *Node {
 		resources: r, statuses: newStatuses(r.cfg.hooks.clock()), own: n.Status,
 		membership: n.membership,
 	}
-	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.mapKeeper = &mapKeeper{
 		resources: r, membership: n.membership, cluster: n,
 		rebalancer: rebalancer{resources: r, cluster: n, statuses: n.statuses},

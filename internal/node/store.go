@@ -24,6 +24,7 @@ type store struct {
 	*resources
 	space      *space
 	membership *membership
+	admin      *clusterAdmin
 	// tenant is the one that it serves. view is its shard map, nil for the default tenant.
 	tenant kv.ShardID
 	view   *placement.Map
@@ -43,7 +44,7 @@ var _ kv.Store = (*Node)(nil)
 func (s *store) of(tenant kv.ShardID) *store {
 	return &store{
 		resources: s.resources, space: s.space, membership: s.membership, limiters: s.limiters,
-		tenant: tenant, view: s.shards.Map().Of(tenant),
+		admin: s.admin, tenant: tenant, view: s.shards.Map().Of(tenant),
 	}
 }
 
@@ -90,7 +91,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	if req.MayChangeKeyTwice() {
-		if err := s.require(feature.KeysChangedTwice); err != nil {
+		if err := s.use(ctx, feature.KeysChangedTwice); err != nil {
 			return kv.TxnResponse{}, err
 		}
 	}

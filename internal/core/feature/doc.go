@@ -15,5 +15,6 @@
 //  3. A higher level alone bars no downgrade. Only the use of a feature does.
 //
 // To add a feature, give it a constant and a row in table.go, and a row in
-// docs/reference/versions.md. Call Has or Check before each use.
+// docs/reference/versions.md. Call Has or Check before each use. If it has a format, store the
+// map of placement.Map.Use before the first.
 package feature

@@ -39,6 +39,16 @@ func FormatMax() (format int) {
 	return format
 }
 
+// WithFormat returns the first feature that has a format, or the newest one for an unknown format.
+func WithFormat(format int) Feature {
+	for f := range count {
+		if f.Format() == format {
+			return f
+		}
+	}
+	return count - 1
+}
+
 // Missing returns the kv.ErrInvalid for a node whose request or answer shows that it lacks the
 // feature.
 func (f Feature) Missing() error {

@@ -39,3 +39,11 @@ func TestRefusalNamesTheRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestNewBarsAreEnforced(t *testing.T) {
+	for f := range count {
+		if table[f].barsDowngrade && !f.In(Level030) && f.Format() == 0 {
+			t.Errorf("%v: without a format, an earlier release would start and fail later", f)
+		}
+	}
+}

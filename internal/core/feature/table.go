@@ -59,8 +59,8 @@ type row struct {
 	// refusal says what a caller has to wait for. It is empty if the cluster does without the
 	// feature, and refuses nothing.
 	refusal string
-	// barsDowngrade is true if earlier releases can't run the cluster after the first use. It is
-	// for the manual: only a format makes them refuse.
+	// barsDowngrade is true if earlier releases can't run the cluster after the first use. Only a
+	// format makes them refuse, so each new such feature needs one.
 	barsDowngrade bool
 	// format, unless 0, is that of data directories from then on. Earlier releases refuse it.
 	format int
@@ -124,11 +124,11 @@ var table = [count]row{
 
 	NegativeLeases: {
 		name: "negative lease IDs", level: Level040, needs: Members,
-		refusal: "a lease can have a negative ID", barsDowngrade: true,
+		refusal: "a lease can have a negative ID", barsDowngrade: true, format: 5,
 	},
 	KeysChangedTwice: {
 		name: "a put beside a delete of its key", level: Level040, needs: Members,
-		refusal: "a transaction can put and delete the same key", barsDowngrade: true,
+		refusal: "a transaction can put and delete the same key", barsDowngrade: true, format: 5,
 	},
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
 }

@@ -74,8 +74,27 @@ func (m *Map) NewFeatures(before *Map) (list []feature.Feature) {
 	if m.PlansMerge() && !before.PlansMerge() {
 		list = append(list, feature.Merges)
 	}
-	if m.System.LastTenant != 0 && before.System.LastTenant == 0 {
-		list = append(list, feature.Tenants)
+	if m.Format() > before.Format() {
+		list = append(list, feature.WithFormat(m.Format()))
 	}
 	return list
+}
+
+// Format returns the least format that the data directories of the cluster have, because of the
+// features that it has used. Releases that lack the format are refused.
+func (m *Map) Format() int {
+	if m.System.LastTenant != 0 {
+		return max(m.System.Format, feature.Tenants.Format())
+	}
+	return m.System.Format
+}
+
+// Use returns the map that must be stored before the first use of a feature with a format.
+func (m *Map) Use(f feature.Feature) Map {
+	if m.Format() >= f.Format() {
+		return *m
+	}
+	next := m.next()
+	next.System.Format = f.Format()
+	return next
 }

@@ -45,6 +45,8 @@ type Shard struct {
 	// when this map was made. It holds for a node until that tells its own. It is 0 in the first
 	// map, since any node may still go back to 0.1.0, and in maps proposed before 0.2.0.
 	Level wire.Level `json:"Kinds,omitempty"`
+	// Format is set for the system shard, by Use. Read it with Map.Format.
+	Format int `json:",omitempty"`
 	// LastTenant is set for the system shard: the highest ID that a tenant has had.
 	LastTenant kv.ShardID `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.

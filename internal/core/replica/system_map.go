@@ -81,6 +81,8 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 		c.fail(from, kv.Invalid("no shard is split while the cluster follows or is fenced"), out)
 	case next.System.LastTenant < c.stored.System.LastTenant:
 		c.fail(from, feature.Tenants.Missing(), out)
+	case next.Format() < c.stored.Format():
+		c.fail(from, feature.WithFormat(c.stored.Format()).Missing(), out)
 	case next.System.LastTenant > c.stored.System.LastTenant && c.mode.Mode != wire.ModePrimary:
 		c.fail(from, kv.Invalid("no tenant is added while the cluster follows or is fenced"), out)
 	case len(c.waiting) >= mapWaitsMax:

@@ -193,16 +193,16 @@ func (d *Dir) FollowMap(self kv.NodeID) error {
 	return d.WriteDescription()
 }
 
-// AllowTenants durably raises the format, so that releases before 0.3.0 refuse the directory.
-// Call it before anything of a tenant is stored.
-func (d *Dir) AllowTenants() error {
+// RaiseFormat durably raises the format, if it is lower, so that earlier releases refuse the
+// directory.
+func (d *Dir) RaiseFormat(format int) error {
 	d.describing.Lock()
 	defer d.describing.Unlock()
 	before := d.Desc.Format
-	if before >= feature.Tenants.Format() {
+	if before >= format {
 		return nil
 	}
-	d.Desc.Format = feature.Tenants.Format()
+	d.Desc.Format = format
 	err := d.WriteDescription()
 	if err != nil {
 		d.Desc.Format = before

@@ -64,7 +64,7 @@ func recoverAlone(
 			return found, err
 		}
 	}
-	if err := errors.Join(step("log"), raiseFormat(d, plan)); err != nil {
+	if err := errors.Join(step("log"), d.RaiseFormat(plan.Map.Format())); err != nil {
 		return found, err
 	}
 	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {

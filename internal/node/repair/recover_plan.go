@@ -48,7 +48,7 @@ func applyPlan(
 	if done, err := plan.Check(e, r); done || err != nil {
 		return self, err
 	}
-	if err := raiseFormat(d, plan); err != nil {
+	if err := d.RaiseFormat(plan.Map.Format()); err != nil {
 		return self, err
 	}
 	return self, plan.Apply(e, log, &r.Identity, func(b engine.Batch) (err error) {
@@ -57,14 +57,6 @@ func applyPlan(
 		}
 		return errors.Join(err, d.UnmarkDiverged())
 	})
-}
-
-// raiseFormat prepares a directory for a plan. The node may have missed all tenants.
-func raiseFormat(d *datadir.Dir, plan *recovery.Plan) error {
-	if plan.Map.System.LastTenant == 0 {
-		return nil
-	}
-	return d.AllowTenants()
 }
 
 // survivorReport returns the report of a node that is to stay in its cluster.

@@ -156,8 +156,9 @@ func (r *restorer) run() (err error) {
 func (r *restorer) description() datadir.Description {
 	d := r.to.Dir.Desc
 	d.Cluster = r.result.Cluster
-	if len(r.tenants) > 0 {
-		d.Format = feature.Tenants.Format()
+	d.Format = max(d.Format, r.main.format)
+	for _, t := range r.tenants {
+		d.Format = max(d.Format, t.format, feature.Tenants.Format())
 	}
 	d.Restored = &datadir.Restored{
 		Token: r.result.Token, Checksum: hex.EncodeToString(r.result.Checksum[:]),

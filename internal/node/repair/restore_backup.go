@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -148,6 +149,9 @@ func (t *restoredTenant) noteLease(l *kv.Lease) error {
 		t.leases[l.ID] = &restoredLease{}
 	}
 	t.leases[l.ID].granted = l.Granted
+	if l.ID < 0 {
+		t.format = max(t.format, feature.NegativeLeases.Format())
+	}
 	return nil
 }
 

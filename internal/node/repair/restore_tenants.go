@@ -16,6 +16,8 @@ type restoredTenant struct {
 	// routes locates its keys.
 	routes *placement.Map
 	leases map[kv.LeaseID]*restoredLease
+	// format is the least that a directory with its data must have.
+	format int
 	bytes  int64
 }
 
