@@ -93,6 +93,15 @@ func (d *distant) start(t *testing.T, c config.Config) *Server {
 	return s
 }
 
+// moveApart raises the round trip in steps, which the servers measure. A single step would delay
+// heartbeats for longer than the election timeout, and depose the leader.
+func (d *distant) moveApart(far time.Duration) {
+	for now := roundTrip; now < far; advance(5 * time.Second) {
+		now = min(4*now, far)
+		d.farther.Store(int64(now - roundTrip))
+	}
+}
+
 func (d *distant) dial(ctx context.Context, address string) (net.Conn, error) {
 	far, err := d.peers[address].DialContext(ctx)
 	if err != nil {

@@ -78,8 +78,7 @@ func TestUsersAtADistance(t *testing.T) {
 		if err := errors.Join(usersErr, err); err != nil {
 			t.Fatal(err)
 		}
-		d.farther.Store(int64(far - roundTrip))
-		advance(10 * time.Second)
+		d.moveApart(far)
 		last := time.Now()
 		check := func(resp any, err error) {
 			if took := time.Since(last); err != nil || took > far*5/2 {
