@@ -85,8 +85,11 @@ func statusErrors(standing kv.Standing, alarms []kv.Alarm) []string {
 		texts = append(texts, rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader))
 	}
 	for _, a := range alarms {
-		texts = append(texts,
-			fmt.Sprintf("memberID:%d alarm:%s", uint64(a.Node), pb.AlarmType(a.Kind)))
+		text := "alarm:" + pb.AlarmType(a.Kind).String()
+		if a.Node != noMember {
+			text = fmt.Sprintf("memberID:%d %s", uint64(a.Node), text)
+		}
+		texts = append(texts, text)
 	}
 	return texts
 }

@@ -1,12 +1,25 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
+	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
+
+// noMember is the node under which an alarm of member 0 is stored. etcd's clients may leave the
+// member out, but to every release a stored alarm of node 0 is damaged data.
+const noMember kv.NodeID = math.MaxUint64
+
+func alarmMember(a kv.Alarm) *pb.AlarmMember {
+	if a.Node == noMember {
+		a.Node = 0
+	}
+	return &pb.AlarmMember{MemberID: uint64(a.Node), Alarm: pb.AlarmType(a.Kind)}
+}
 
 // Alarm lists the alarms of a kind, or of all kinds with AlarmType_NONE, or raises or
 // clears one. It returns the alarm that it has changed, if any.
@@ -34,8 +47,7 @@ func (s *maintenanceServer) Alarm(
 	}
 	answer := &pb.AlarmResponse{Header: s.api.header(ctx, status.Revision)}
 	for _, a := range alarms {
-		answer.Alarms = append(answer.Alarms,
-			&pb.AlarmMember{MemberID: uint64(a.Node), Alarm: pb.AlarmType(a.Kind)})
+		answer.Alarms = append(answer.Alarms, alarmMember(a))
 	}
 	return answer, nil
 }
@@ -59,13 +71,10 @@ func (s *maintenanceServer) changeAlarm(
 	if !isKnown(int32(r.Alarm), pb.AlarmType_name) {
 		return nil, kv.Invalid("alarm: there is no kind %d", int32(r.Alarm))
 	}
-	a := kv.Alarm{Node: kv.NodeID(r.MemberID), Kind: kv.AlarmKind(r.Alarm)}
+	a := kv.Alarm{Node: cmp.Or(kv.NodeID(r.MemberID), noMember), Kind: kv.AlarmKind(r.Alarm)}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
 		_, err := s.api.maint.RaiseAlarm(ctx, a)
 		return []kv.Alarm{a}, err
-	}
-	if a.Check() != nil {
-		return nil, nil
 	}
 	changed, err := s.api.maint.ClearAlarm(ctx, a)
 	if err != nil || !changed {
