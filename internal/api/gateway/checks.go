@@ -88,8 +88,12 @@ func (c *checker) checkCorruption(ctx context.Context) error {
 func serveChecks(checks []check) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
+		excluded := query["exclude"]
+		if slices.Contains(excluded, "linearizable_read") { // in etcd, no other needs a leader
+			excluded = append(excluded, "leaders")
+		}
 		report, healthy := runChecks(r.Context(), slices.DeleteFunc(slices.Clone(checks),
-			func(c check) bool { return slices.Contains(query["exclude"], c.name) }))
+			func(c check) bool { return slices.Contains(excluded, c.name) }))
 		if !healthy {
 			http.Error(w, report, http.StatusServiceUnavailable)
 			return

@@ -32,9 +32,10 @@ func testChecksOfANodeApart(t *testing.T) {
 	store.apart = true
 	store.mu.Unlock()
 	for path, want := range map[string]string{
-		"/livez":                    "200 ",
-		"/health?serializable=true": "200 ",
-		"/readyz":                   "503 ",
+		"/livez":                            "200 ",
+		"/health?serializable=true":         "200 ",
+		"/readyz":                           "503 ",
+		"/readyz?exclude=linearizable_read": "200 ",
 	} {
 		got := probe(t, g, path)
 		if !strings.HasPrefix(got, want) {
