@@ -18,6 +18,9 @@ type WatchRequest struct {
 	PrevKV bool
 	// NoPut and NoDelete leave out events.
 	NoPut, NoDelete bool
+	// Serializable lets a watch with From read the replicas' events while no leader answers. They
+	// are complete and in order, but a compaction may have removed them from other replicas.
+	Serializable bool
 }
 
 // Event is one change of one key.

@@ -219,6 +219,7 @@ func watchRange(req *pb.WatchCreateRequest) kv.Range {
 func watchRequest(req *pb.WatchCreateRequest, keys kv.Range) kv.WatchRequest {
 	inner := kv.WatchRequest{
 		Range: keys, From: kv.Revision(req.StartRevision), PrevKV: req.PrevKv,
+		Serializable: req.StartRevision != 0,
 	}
 	for _, f := range req.Filters {
 		switch f {

@@ -64,6 +64,9 @@ type catchUps struct {
 func (h *Hub) enqueue(w *watch) *catchUp {
 	all, lag := &h.catchUps, uint64(w.syncedAt-w.from())
 	k := class{w.span(), w.req.PrevKV, (bits.Len64(lag/nearRevisions) + 1) / 2}
+	if w.syncedAt == neverSynced {
+		k.tier = leaderlessTier
+	}
 	c := all.open[k]
 	if c == nil || len(c.queued) >= h.cfg.Bounds.PassWatchesMax || c.rangeBytes >= rangeBytesMax {
 		c = &catchUp{class: k, since: h.now, splitBytes: h.cfg.Bounds.QueueBytesMax}

@@ -70,6 +70,8 @@ const (
 	// oracleTimeout is the time after which another node is asked for the oracle's
 	// revision.
 	oracleTimeout = timing.RoundTrip
+	// oracleSilence is the time after which serializable watches do without that revision.
+	oracleSilence = timing.Commit
 	// checkEvery is how often groups have to reach the current revision, although no
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.

@@ -24,7 +24,8 @@
 //
 // Synced watches of the same shards form a group, which has one reader. Unsynced watches of the
 // same shards and a similar lag form a catchUp, whose reader asks for the set of their ranges.
-// Catch-ups wait in one queue, and gather watches until they start.
+// Catch-ups wait in one queue, and gather watches until they start. A watch first waits for the
+// oracle's revision. A serializable one does without it while the oracle is silent (leaderless.go).
 //
 // When a shard is split or merged, its readers close, and their watches get new ones.
 //

@@ -269,6 +269,7 @@ func (h *Hub) Unreachable(now wire.Instant, node kv.NodeID) {
 func (h *Hub) Tick(now wire.Instant) {
 	h.now = now
 	h.rpc.Tick(now)
+	h.startLeaderless()
 	for _, g := range h.groups.list {
 		if t := g.tenant; now-t.checkedAt > checkEvery {
 			t.checkGroups = true

@@ -29,6 +29,8 @@ type world struct {
 	lastID kv.WatchID
 	// calm says that no response is lost without an error any more.
 	calm bool
+	// leaderless makes the oracle refuse, until the world is calm.
+	leaderless bool
 	mapState
 	// unread is a stream that nobody reads, and that is closed soon.
 	unread StreamID
@@ -113,6 +115,7 @@ func (w *world) add() {
 	if w.rng.IntN(2) == 0 {
 		req.From = max(1, w.current+5-kv.Revision(w.rng.IntN(40)))
 	}
+	req.Serializable = w.lastID%3 != 0
 	on := StreamID(1 + w.rng.IntN(3))
 	w.watches[[2]uint64{uint64(on), uint64(w.lastID)}] = &expected{
 		req: req, from: req.From, listening: true,
@@ -167,7 +170,7 @@ func (w *world) answer() {
 	switch chance := w.rng.IntN(20); {
 	case chance == 0:
 		w.hub.Lost(w.now, snd.Request)
-	case chance == 1:
+	case chance == 1, w.leaderless && !w.calm && snd.Request.Oracle != nil:
 		resp.Code = wire.CodeRetry
 		w.hub.Receive(w.now, snd.To, resp)
 	case chance == 2 && !w.calm: // the response is lost
@@ -413,7 +416,8 @@ func TestRandomWorlds(t *testing.T) {
 		w.remaps = seed%2 == 1
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w.t = t
-			for range 800 {
+			for i := range 800 {
+				w.leaderless = seed%3 == 0 && i%400 > 100
 				w.step()
 			}
 			w.finish()

@@ -31,6 +31,9 @@ type tenant struct {
 	// waiting are served by the next request, asked by the one in progress.
 	waiting, asked revisionWaiters
 	call           shardrpc.Call
+	// askedAt is when call began. leaderless is set if watches have stopped waiting for it.
+	askedAt    wire.Instant
+	leaderless bool
 	// checkGroups makes all groups advance to the revision of the next response. They
 	// last did at checkedAt.
 	checkGroups bool
@@ -71,7 +74,7 @@ func (h *Hub) askOracles() {
 		if o.due = false; o.call.Pending() || o.waiting.empty() && !o.checkGroups {
 			continue
 		}
-		o.asked, o.waiting = o.waiting, revisionWaiters{}
+		o.asked, o.waiting, o.askedAt = o.waiting, revisionWaiters{}, h.now
 		o.call.Shard, o.call.Policy = o.shards.Oracle(), shardrpc.Policy{Timeout: oracleTimeout}
 		o.call.Request = wire.Request{Oracle: &wire.OracleRequest{}}
 		h.rpc.Do(h.now, &o.call)
@@ -98,6 +101,10 @@ func (h *Hub) receiveOracle(now wire.Instant, o *tenant, resp *wire.Response) {
 			g.advanceTo(current)
 		}
 	}
+	if o.leaderless {
+		isOwn := func(c *catchUp) bool { return c.holder().tenant == o }
+		o.leaderless, asked.watches = false, append(asked.watches, h.stopLeaderless(isOwn)...)
+	}
 	for _, w := range asked.watches {
 		if w.state == unsynced {
 			h.start(w, current)
@@ -109,8 +116,8 @@ func (h *Hub) receiveOracle(now wire.Instant, o *tenant, resp *wire.Response) {
 }
 
 // start lets a new or paused watch read its events. current is a revision that was
-// current after the watch was added or paused. start ends a watch that needs compacted
-// events: a replica that lags may not know of the compaction.
+// current after the watch was added or paused, unless it is or was leaderless. start ends a watch
+// that needs compacted events: a replica that lags may not know of the compaction.
 func (h *Hub) start(w *watch, current kv.Revision) {
 	w.syncedAt = current
 	switch {
@@ -124,6 +131,8 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	isNew := !w.begun
 	w.begun = true
 	switch {
+	case current == neverSynced:
+		h.enqueue(w)
 	case w.pos >= current && h.join(w, current):
 	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
 		w.reader.advanceTo(current)

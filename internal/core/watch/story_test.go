@@ -44,7 +44,8 @@ var commands = map[string]func(*story){
 	// [pass=N]
 	"hub":  (*story).build,
 	"open": func(s *story) { s.sayf("open: %v", s.hub.Open(s.stream(), kv.DefaultTenant)) },
-	// add 1 a [c] [from=5] [prev] [no-put] [no-delete]   (a c is a range, lines below)
+	// add 1 a [c] [from=5] [prev] [no-put] [no-delete] [serializable]
+	// (a c is a range, lines below)
 	"add": (*story).add,
 	"remove": func(s *story) {
 		s.hub.Remove(s.now, s.stream(), kv.WatchID(s.number("id", 1)))
@@ -182,6 +183,8 @@ func (s *story) add() {
 				req.From = s.revision(value)
 			case "prev":
 				req.PrevKV = true
+			case "serializable":
+				req.Serializable = true
 			case "no-put":
 				req.NoPut = true
 			case "no-delete":

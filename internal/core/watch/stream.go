@@ -91,12 +91,15 @@ func (w *watch) position() kv.Revision {
 }
 
 // from returns the revision after which a catch-up reads for the watch. Unlike pos, it is never in
-// the future.
+// the future, unless the watch is leaderless.
 func (w *watch) from() kv.Revision { return min(w.pos, w.syncedAt) }
 
 // target returns the revision that the watch has to catch up to.
 func (w *watch) target() kv.Revision {
 	target := w.syncedAt
+	if target == neverSynced {
+		target = 0
+	}
 	for _, p := range w.stream.progress {
 		target = max(target, p.at)
 	}
