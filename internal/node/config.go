@@ -10,6 +10,7 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -111,6 +112,8 @@ type Config struct {
 	AdvertiseClient string
 	// ReusePort binds all ports with SO_REUSEPORT.
 	ReusePort bool
+	// Source, if valid, is the local address of connections to other nodes.
+	Source netip.Addr
 	// MoreClients is wire.Node.MoreClients.
 	MoreClients string
 	// Listener, unless nil, is bound to Listen already. A node that has started closes it.

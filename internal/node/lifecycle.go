@@ -181,7 +181,7 @@ func (m *membership) ask(addresses []string) {
 // askOptions are the options for a question to a node that need not be a peer.
 func (c *Config) askOptions() transport.Options {
 	return transport.Options{
-		Dial: c.hooks.dial,
+		Dial: c.hooks.dial, Source: c.Source,
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
 		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Logger: c.Logger, Formats: peerFormats,
 		Timing: transport.TimingFor(c.Timers),

@@ -167,7 +167,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Listen:   n.cfg.Listen,
 		Listener: n.cfg.Listener,
 		Dial:     n.cfg.hooks.dial,
-		Plain:    n.cfg.Cluster.Plain, ReusePort: n.cfg.ReusePort,
+		Plain:    n.cfg.Cluster.Plain, ReusePort: n.cfg.ReusePort, Source: n.cfg.Source,
 		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
 		Formats: peerFormats,
 		Handler: handler{n},

@@ -2,6 +2,7 @@ package netaddr
 
 import (
 	"net"
+	"net/netip"
 	"os"
 	"testing"
 )
@@ -38,7 +39,7 @@ func TestOnlyDeadSocketsAreReplaced(t *testing.T) {
 		if _, err := u.Listen(false); err == nil {
 			t.Error("a socket in use was replaced")
 		}
-		conn, err := Dial(t.Context(), "unix://a,unix://s,unix://z")
+		conn, err := Dial(t.Context(), "unix://a,unix://s,unix://z", netip.Addr{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,5 +52,12 @@ func TestOnlyDeadSocketsAreReplaced(t *testing.T) {
 	}
 	if _, err := (URL{Addr: "file", Unix: true}).Listen(false); err == nil {
 		t.Error("a file was replaced")
+	}
+}
+
+func TestSource(t *testing.T) {
+	got := Source("n1:1,127.0.0.1:1,0.0.0.0:1,10.0.0.1:1,10.0.0.2:1")
+	if got.String() != "10.0.0.1" {
+		t.Errorf("got %v", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"syscall"
 	"time"
@@ -44,8 +45,9 @@ func isLeftOver(path string) bool {
 const fallbackTimeout = 500 * time.Millisecond
 
 // Dial connects to any URL of a peer address. It tries them in random order, so that a caller who
-// retries gets past one that accepts connections and is of no use.
-func Dial(ctx context.Context, address string) (net.Conn, error) {
+// retries gets past one that accepts connections and is of no use. Connections come from source
+// if it is valid, of this machine and of the URL's IP version. Otherwise the system chooses.
+func Dial(ctx context.Context, address string, source netip.Addr) (net.Conn, error) {
 	urls := Split(address)
 	errs := make([]error, len(urls))
 	for tried, i := range rand.Perm(len(urls)) {
@@ -53,11 +55,35 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 		if tried < len(urls)-1 {
 			dialer.Timeout = fallbackTimeout
 		}
-		conn, err := dialer.DialContext(ctx, urls[i].Network(), urls[i].Addr)
+		conn, err := urls[i].dial(ctx, dialer, source)
 		if err == nil {
 			return conn, nil
 		}
 		errs[i] = err
 	}
 	return nil, errs[0]
+}
+
+func (u URL) dial(ctx context.Context, dialer net.Dialer, source netip.Addr) (net.Conn, error) {
+	if source.IsValid() && !u.Unix {
+		bound := dialer
+		bound.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
+		conn, err := bound.DialContext(ctx, u.Network(), u.Addr)
+		_, otherVersion := errors.AsType[*net.AddrError](err)
+		if !otherVersion && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return conn, err
+		}
+	}
+	return dialer.DialContext(ctx, u.Network(), u.Addr)
+}
+
+// Source returns the first IP address in a peer address that other machines can reach, if any.
+func Source(address string) netip.Addr {
+	for _, u := range Split(address) {
+		at, err := netip.ParseAddrPort(u.Addr)
+		if ip := at.Addr(); err == nil && !u.Unix && !ip.IsLoopback() && !ip.IsUnspecified() {
+			return ip
+		}
+	}
+	return netip.Addr{}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"strings"
 	"syscall"
 
@@ -25,6 +26,7 @@ type Dialer func(ctx context.Context, address string) (net.Conn, error)
 // tcp is the real network, with Unix sockets. Go sets TCP_NODELAY on every connection.
 type tcp struct {
 	reusePort bool
+	source    netip.Addr
 	dialer    Dialer
 }
 
@@ -45,7 +47,7 @@ func (n tcp) dial(ctx context.Context, address string) (net.Conn, error) {
 	if n.dialer != nil {
 		return n.dialer(ctx, address)
 	}
-	conn, err := netaddr.Dial(ctx, address)
+	conn, err := netaddr.Dial(ctx, address, n.source)
 	if err == nil {
 		portmux.LimitUnsent(conn) // short messages can only overtake what is still in the queue
 	}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/timing"
@@ -34,6 +35,8 @@ type Options struct {
 	Listener net.Listener
 	// ReusePort binds Listen with SO_REUSEPORT.
 	ReusePort bool
+	// Source, if valid, is the local address of connections to other nodes.
+	Source netip.Addr
 	// Plain lists addresses, to listen on or to dial, at which TLS is optional.
 	Plain string
 	// Formats are the data formats that this version of the software can read.
@@ -194,7 +197,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.network == nil {
-		o.network = tcp{reusePort: o.ReusePort, dialer: o.Dial}
+		o.network = tcp{reusePort: o.ReusePort, source: o.Source, dialer: o.Dial}
 	}
 	return o
 }

@@ -35,7 +35,7 @@ func (s *start) transportOptions() transport.Options {
 	return transport.Options{
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
 		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Listen: c.Listen,
-		Timing: transport.TimingFor(c.Timers), ReusePort: c.ReusePort,
+		Timing: transport.TimingFor(c.Timers), ReusePort: c.ReusePort, Source: c.Source,
 	}
 }
 

@@ -33,6 +33,8 @@ type Config struct {
 	LearnersMax *int
 	// ReusePort is etcd's socket-reuse-port, NoGateway the opposite of enable-grpc-gateway.
 	ReusePort, NoGateway bool
+	// DialFromPeer is etcd's feature gate SetMemberLocalAddr.
+	DialFromPeer bool
 	// AsEtcd is true for settings from etcd's flags. What etcd starts with then gets a warning
 	// instead of an error.
 	AsEtcd bool

@@ -41,6 +41,9 @@ func (r *resolver) resolveAsEtcd(out *Resolved) {
 	moreClients := r.resolveClientURLs(out)
 	out.Node, out.Sites = r.node(), r.sites()
 	out.Node.MoreClients = moreClients
+	if r.DialFromPeer {
+		out.Node.Source = netaddr.Source(r.AdvertisePeer)
+	}
 	out.Node.Cluster = r.cluster(listed != "")
 	cluster := &out.Node.Cluster
 	cluster.Plain, cluster.Recorded, cluster.Hints = plain, founders != nil, given

@@ -62,7 +62,7 @@ var experimental = func() map[string]*Flag {
 
 const (
 	notNeeded    = "Miruvor does not need it"
-	featureGates = "lease checkpoints are always on; the others switch parts that Miruvor has not"
+	featureGates = "only SetMemberLocalAddr counts. Lease checkpoints are always on"
 	ofRaft       = "a starting node always campaigns early; its pre-vote disturbs no leader"
 	ofPeers      = "keep-alives hold a connection between nodes open, however slow it is"
 	ofStorage    = "the data is not stored by bbolt"

@@ -18,6 +18,16 @@ type Values map[string]string
 // Get returns the value of a flag, or else its default.
 func (v Values) Get(name string) string { return cmp.Or(v[name], Find(name).Default) }
 
+// Gate reports whether --feature-gates turns a feature on.
+func (v Values) Gate(name string) (on bool) {
+	for item := range strings.SplitSeq(v["feature-gates"], ",") {
+		if gate, value, _ := strings.Cut(item, "="); strings.TrimSpace(gate) == name {
+			on, _ = strconv.ParseBool(strings.TrimSpace(value))
+		}
+	}
+	return on
+}
+
 // obsolete are switches of earlier versions of etcd that have no effect.
 var obsolete = []string{
 	"cluster-active-size", "cluster-remove-delay", "cluster-sync-interval", "config", "enable-v2",
@@ -40,6 +50,9 @@ func (v Values) set(f *Flag, source, text string) error {
 	}
 	if number, err := strconv.ParseInt(text, 0, 64); err == nil && f.isNumber() {
 		text = strconv.FormatInt(number, 10)
+	}
+	if f.Name == "feature-gates" && v[f.Name] != "" { // it may be repeated
+		text = v[f.Name] + "," + text
 	}
 	v[f.Name] = text
 	return nil
