@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,12 +24,29 @@ const settleTime = 10 * time.Second
 // column has, by the name of a request, its round trips at the leader and at a follower.
 type column struct {
 	title  string
+	system cluster.System
+	users  bool
 	counts map[string][]string
 }
 
-// measure runs a system, and fills its columns.
-func (o *options) measure(ctx context.Context, s cluster.System, plain, users *column) (err error) {
-	c, err := cluster.StartApart(s, o.dir, 3, o.roundTrip)
+// columnsOf returns an empty column for each system, and then one for each with users.
+func columnsOf(systems []cluster.System) []column {
+	var plain, users []column
+	for _, s := range systems {
+		plain = append(plain, column{title: s.Name(), system: s})
+		users = append(users, column{title: s.Name() + ", users", system: s, users: true})
+	}
+	return append(plain, users...)
+}
+
+// measure fills a column, with a cluster of its own.
+func (o *options) measure(ctx context.Context, col *column) (err error) {
+	dir := o.dir
+	if col.users {
+		dir = filepath.Join(dir, "users")
+	}
+	log.Printf("%s: starting three members", col.title)
+	c, err := cluster.StartApart(col.system, dir, 3, o.roundTrip)
 	if err != nil {
 		return err
 	}
@@ -46,18 +65,12 @@ func (o *options) measure(ctx context.Context, s cluster.System, plain, users *c
 	if members, err = leaderAndFollower(ctx, members); err != nil {
 		return err
 	}
-	plain.title, users.title = s.Name(), s.Name()+", users"
-	if plain.counts, err = o.count(ctx, c, members, false); err != nil {
-		return err
+	if col.users {
+		if err := members[0].EnableUsers(ctx); err != nil {
+			return err
+		}
 	}
-	if members, err = leaderAndFollower(ctx, members); err != nil {
-		return err
-	}
-	if err := members[0].EnableUsers(ctx); err != nil {
-		return err
-	}
-	users.counts, err = o.count(ctx, c, members, true)
-	return err
+	return o.count(ctx, c, members, col)
 }
 
 func leaderAndFollower(ctx context.Context, all []*trips.Client) ([]*trips.Client, error) {
@@ -69,27 +82,30 @@ func leaderAndFollower(ctx context.Context, all []*trips.Client) ([]*trips.Clien
 	return nil, errors.New("there is no steady leader")
 }
 
-// count times all requests at each member, without the delay and with it.
+// count times all requests at the leader and a follower. Without the delay both take about as long,
+// so only the leader is timed.
 func (o *options) count(
-	ctx context.Context, c *cluster.Cluster, members []*trips.Client, users bool,
-) (map[string][]string, error) {
-	counts := map[string][]string{}
-	for _, member := range members {
-		c.SetRoundTrip(0)
-		near, err := member.Time(ctx, users, o.times)
-		if err != nil {
-			return nil, err
-		}
-		c.SetRoundTrip(o.roundTrip)
-		far, err := member.Time(ctx, users, o.times)
-		if err != nil {
-			return nil, err
-		}
-		for name := range far {
-			counts[name] = append(counts[name], strconv.Itoa(o.tripsOf(near[name], far[name])))
+	ctx context.Context, c *cluster.Cluster, members []*trips.Client, col *column,
+) error {
+	var far [2]map[string][]time.Duration
+	var err error
+	for i, role := range []string{"the leader", "a follower"} {
+		log.Printf("%s: timing %s, members %v apart", col.title, role, o.roundTrip)
+		if far[i], err = members[i].Time(ctx, col.users, o.times); err != nil {
+			return err
 		}
 	}
-	return counts, nil
+	log.Printf("%s: timing without the delay", col.title)
+	c.SetRoundTrip(0)
+	near, err := members[0].Time(ctx, col.users, o.times)
+	col.counts = map[string][]string{}
+	for name := range near {
+		for _, took := range far {
+			count := strconv.Itoa(o.tripsOf(near[name], took[name]))
+			col.counts[name] = append(col.counts[name], count)
+		}
+	}
+	return err
 }
 
 // tripsOf compares the fastest tries, which other work on the machine has delayed least.

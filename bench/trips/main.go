@@ -2,7 +2,8 @@
 //
 //	cd bench && go run ./trips
 //
-// It prints a table in Markdown. docs/reference/benchmarks.md has the method.
+// It prints a table in Markdown after about a minute, and its progress on standard error.
+// docs/reference/benchmarks.md has the method.
 package main
 
 import (
@@ -10,6 +11,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"os"
 	"strings"
 	"sync"
@@ -31,7 +33,7 @@ type options struct {
 func parse(args []string) (o options, _ error) {
 	f := flag.NewFlagSet("trips", flag.ContinueOnError)
 	f.DurationVar(&o.roundTrip, "round-trip", 50*time.Millisecond, "`time` between two members")
-	f.IntVar(&o.times, "times", 5, "`tries` of each request")
+	f.IntVar(&o.times, "times", 3, "`tries` of each request")
 	f.StringVar(&o.miruvor, "miruvor", "", "`path` of miruvor, else it is built")
 	f.StringVar(&o.flags, "miruvor-flags", "", "further `flags` of miruvor start")
 	f.StringVar(&o.etcd, "etcd", "", "`path` of etcd, else it is built")
@@ -59,12 +61,13 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(o.dir))
 	}
-	columns, errs := make([]column, 2*len(systems)), make([]error, len(systems))
+	columns := columnsOf(systems)
+	errs := make([]error, len(columns))
 	var running sync.WaitGroup // they mostly wait
-	for i, s := range systems {
+	for i := range columns {
 		running.Go(func() {
-			if err := o.measure(ctx, s, &columns[i], &columns[len(systems)+i]); err != nil {
-				errs[i] = fmt.Errorf("%s: %w", s.Name(), err)
+			if err := o.measure(ctx, &columns[i]); err != nil {
+				errs[i] = fmt.Errorf("%s: %w", columns[i].title, err)
 			}
 		})
 	}
@@ -79,9 +82,11 @@ func run(ctx context.Context, args []string) error {
 // systems builds the binaries that were not given.
 func (o *options) systems() (_ []cluster.System, err error) {
 	if o.miruvor == "" {
+		log.Print("building miruvor")
 		o.miruvor, err = cluster.BuildMiruvor(o.dir)
 	}
 	if o.etcd == "" && err == nil {
+		log.Print("building etcd")
 		o.etcd, err = cluster.BuildEtcd(o.dir)
 	}
 	flags := []string{"--bcrypt-cost", "4"} // by default a hash takes about a round trip
