@@ -80,7 +80,7 @@ type replacement struct {
 func (k *Keeper) commit(
 	ctx context.Context, next func(*view) (Tables, error),
 ) (replacement, error) {
-	made, again, err := k.tryCommit(ctx, next)
+	made, again, err := k.tryCommit(ctx, k.guess(), next)
 	if !again {
 		return made, err
 	}
@@ -92,7 +92,7 @@ func (k *Keeper) commit(
 	}
 	for try := range changeTries {
 		began := time.Now()
-		if made, again, err = k.tryCommit(ctx, next); !again {
+		if made, again, err = k.tryCommit(ctx, nil, next); !again {
 			return made, err
 		}
 		// Back off with jitter, or the same nodes would conflict again.
@@ -107,13 +107,10 @@ func (k *Keeper) commit(
 
 // tryCommit is one attempt of commit. again is true if another change came first.
 func (k *Keeper) tryCommit(
-	ctx context.Context, next func(*view) (Tables, error),
+	ctx context.Context, guess *view, next func(*view) (Tables, error),
 ) (made replacement, again bool, err error) {
-	if made.before, err = k.newest(ctx); err != nil {
-		return made, false, err
-	}
-	after, err := next(made.before)
-	if err != nil {
+	before, after, err := k.prepare(ctx, guess, next)
+	if made.before = before; err != nil {
 		return made, false, err
 	}
 	made.version, err = k.replace(ctx, made.before, after)
@@ -121,6 +118,31 @@ func (k *Keeper) tryCommit(
 		made.after = &after
 	}
 	return made, again, err
+}
+
+// guess returns a view to change without reading the tables first, or nil. If it is outdated, the
+// write has a conflict. That risk pays only at a distance, and not if the change may create shards.
+func (k *Keeper) guess() *view {
+	if v := k.known.Load(); k.policy.Timers.IsDistant() && v.isFresh() && !k.usesPrefixes(v) {
+		return v
+	}
+	return nil
+}
+
+// prepare returns a view, and what next makes of it. guess may be nil. Only an error for the newest
+// view counts, since no write follows that would show a conflict.
+func (k *Keeper) prepare(
+	ctx context.Context, guess *view, next func(*view) (Tables, error),
+) (before *view, after Tables, err error) {
+	if guess != nil {
+		if after, err = next(guess); err == nil {
+			return guess, after, nil
+		}
+	}
+	if before, err = k.newest(ctx); err == nil {
+		after, err = next(before)
+	}
+	return before, after, err
 }
 
 // replace writes the tables, and returns their version.
