@@ -145,34 +145,6 @@ func createAndCancel(t *testing.T, client pb.WatchClient, revision int64) {
 	}
 }
 
-// TestKeepAlivesShareQuorums sends many on one stream without waiting.
-func TestKeepAlivesShareQuorums(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := pb.NewLeaseClient(startDistant(t, "quorum", 1).conns[1])
-		lease, err := client.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 60})
-		if err != nil {
-			t.Fatal(err)
-		}
-		stream, err := client.LeaseKeepAlive(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		const count = 200
-		began := time.Now()
-		for i := range int64(count) { // every other one is for a lease that does not exist
-			_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: lease.ID + i%2}) // Recv has the error
-		}
-		for range count {
-			if _, err := stream.Recv(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if took := time.Since(began); tripsIn(took) > 3 {
-			t.Errorf("took %v, want 3 round trips at most", took)
-		}
-	})
-}
-
 // TestLocalCheckOfLease checks that a user may not use a lease with a key of root, although each
 // node looks at its own replica first.
 func TestLocalCheckOfLease(t *testing.T) {

@@ -39,7 +39,7 @@ const (
 	// blocked on a revocation don't hold up the rest.
 	youngRenewalsMax = 256
 	oldRenewalsMax   = 16 << 10
-	youngFor         = 50 * time.Millisecond
+	youngForMax      = 50 * time.Millisecond
 	// overtakeAfter is how long a response waits for the one before it.
 	overtakeAfter = 500 * time.Millisecond
 )
@@ -112,7 +112,7 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 	<-r.sending
 	r.count.Add(1)
 	slots := make(chan chan struct{}, 1) // the semaphore that holds its slot after aging
-	aging := time.AfterFunc(youngFor, func() {
+	aging := time.AfterFunc(r.youngFor(), func() {
 		select {
 		case r.api.limiters.oldRenewals <- struct{}{}:
 			<-r.young
@@ -129,6 +129,14 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 		}
 		<-holder
 	}
+}
+
+// youngFor returns how long a renewal is young. At a distance, a burst must not wait for answers.
+func (r *renewals) youngFor() time.Duration {
+	if gap, ok := r.api.timers.PipelineGap(); ok {
+		return min(gap, youngForMax)
+	}
+	return youngForMax
 }
 
 // renewAfter renews a lease, and passes on the result once before is closed. It then answers the

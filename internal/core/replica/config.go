@@ -255,4 +255,6 @@ type Output struct {
 	FlushSoon bool
 	// Given are for OfferCounts of the target.
 	Given []GivenCounts
+	// WakeAt asks for a call of Ready at a time before the next tick, 0 for none.
+	WakeAt wire.Instant
 }

@@ -92,8 +92,7 @@ type reads struct {
 	sweep   *sweep
 
 	needRevision, waiting, running, unconfirmed readList
-	// question numbers this replica's last ReadIndex request. askedAt is when it last sent one
-	// as a follower.
+	// question numbers this replica's last ReadIndex request. askedAt is when it sent that.
 	question uint64
 	askedAt  wire.Instant
 	// fromFollowers are the ReadIndex requests that this replica has to answer.
@@ -199,7 +198,7 @@ func (s *reads) startLocal(now wire.Instant, rd *read, out *Output) {
 // advance sends and answers ReadIndex requests, and runs the reads whose revision was closed.
 // Ready calls it before it takes Raft's output.
 func (s *reads) advance(now wire.Instant, out *Output) {
-	s.askQuorum()
+	s.askQuorum(now, out)
 	s.answerFollowers(now, out)
 	s.askLeader(now, out)
 	for _, rd := range s.waiting.take(func(rd *read) bool {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -92,23 +93,41 @@ func (s *reads) confirm(now wire.Instant, to Origin, resp *wire.Response, out *O
 	s.carryOut(now, &read{seq: s.nextSeq(), origin: to, since: now, result: resp}, out)
 }
 
-// askedMax is the number of reads that wait for a quorum from which on new ones wait for its
-// answer, and then share a request. Fewer, such as the nodes' own polls, delay nobody.
+// askedMax is the number of reads that wait for a quorum from which on new ones are batched. Fewer,
+// such as the nodes' own polls, delay nobody.
 const askedMax = 8
 
-// askQuorum makes Raft confirm the leadership for the new unconfirmed reads. A request's context
-// is never reused.
-func (s *reads) askQuorum() {
-	first := s.unconfirmed[:min(len(s.unconfirmed), askedMax)]
-	asked := slices.IndexFunc(first, func(rd *read) bool { return rd.question == 0 })
-	if asked < 0 || !s.role.serving {
+// askQuorum makes Raft confirm the leadership for the new unconfirmed reads. A batch waits for an
+// earlier answer, or until it is due. A request's context is never reused.
+func (s *reads) askQuorum(now wire.Instant, out *Output) {
+	if !s.hasUnasked() {
 		return
 	}
-	s.question++
-	for _, rd := range s.unconfirmed[asked:] {
-		rd.question = s.question
+	if len(s.unconfirmed) > askedMax && s.unconfirmed[askedMax-1].question != 0 {
+		if due := s.batchDue(); due == 0 || now < due {
+			out.WakeAt = wire.Earlier(out.WakeAt, due)
+			return
+		}
+	}
+	s.question, s.askedAt = s.question+1, now
+	for _, rd := range s.unconfirmed {
+		rd.question = cmp.Or(rd.question, s.question)
 	}
 	s.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, s.question))
+}
+
+// hasUnasked reports whether there are reads for askQuorum. They are the last unconfirmed ones.
+func (s *reads) hasUnasked() bool {
+	n := len(s.unconfirmed)
+	return n > 0 && s.unconfirmed[n-1].question == 0 && s.role.serving
+}
+
+// batchDue returns when askQuorum asks without waiting for an earlier answer, 0 for never.
+func (s *reads) batchDue() wire.Instant {
+	if gap, ok := s.cfg.Timing.PipelineGap(); ok && s.hasUnasked() {
+		return s.askedAt + wire.Instant(gap)
+	}
+	return 0
 }
 
 // askAgain makes askQuorum repeat its request after a change of members. Otherwise Raft would

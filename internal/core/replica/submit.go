@@ -119,7 +119,8 @@ func (r *Replica) HasWork() bool {
 // input.
 func (r *Replica) Busy() bool {
 	_, wants := r.revisions.Needs()
-	return wants || r.HasWork() || r.HasHistoryToCopy() || r.closing.Wanted() != 0
+	return wants || r.HasWork() || r.HasHistoryToCopy() || r.closing.Wanted() != 0 ||
+		r.reads.batchDue() != 0
 }
 
 // Unanswered reports whether this former leader must still answer writes, whose outcome

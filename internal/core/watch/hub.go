@@ -114,7 +114,7 @@ func (h *Hub) Process(now wire.Instant) Effects {
 	h.resume()
 	h.askOracles()
 	eff := h.effects
-	eff.WakeAt = h.catchUps.wakeAt(now, h.rpc.SoonAt())
+	eff.WakeAt = h.catchUps.wakeAt(now, wire.Earlier(eff.WakeAt, h.rpc.SoonAt()))
 	h.effects = Effects{Deliveries: h.spare}
 	h.spare = nil
 	return eff

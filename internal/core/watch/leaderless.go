@@ -35,7 +35,9 @@ func (h *Hub) startLeaderless() {
 		return true
 	}
 	for _, t := range h.silentTenants() {
-		t.asked.watches = slices.DeleteFunc(t.asked.watches, start)
+		for _, q := range t.asked {
+			q.watches = slices.DeleteFunc(q.watches, start)
+		}
 		t.waiting.watches = slices.DeleteFunc(t.waiting.watches, start)
 	}
 }
@@ -43,7 +45,8 @@ func (h *Hub) startLeaderless() {
 // silentTenants returns those whose oracle is overdue, in order.
 func (h *Hub) silentTenants() (silent []*tenant) {
 	for _, t := range h.tenants.byID {
-		if t.call.Pending() && h.now-t.askedAt >= h.cfg.Timers.Of(oracleSilence) {
+		if len(t.asked) > 0 && t.asked[0].call.Pending() &&
+			h.now-t.asked[0].sentAt >= h.cfg.Timers.Of(oracleSilence) {
 			silent = append(silent, t)
 		}
 	}

@@ -37,7 +37,7 @@ func (c *backlog) answer(req *wire.Request) {
 	resp := &wire.Response{ID: req.ID}
 	switch poll := req.PollEvents; {
 	case poll == nil:
-		c.started += len(c.hub.tenant(kv.SystemShard).asked.watches)
+		c.started += len(c.hub.tenant(kv.SystemShard).asked[0].watches)
 		resp.Oracle = &wire.OracleResponse{Base: c.rev + 1}
 	case poll.After < c.rev:
 		resp.EventBatch = &wire.EventBatch{UpTo: c.rev, Events: c.events[poll.After-1:]}

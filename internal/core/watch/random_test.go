@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -77,11 +78,22 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w.maps = append(w.maps, w.firstMap())
 	w.hub = New(Config{
 		Node: kv.NodeID(1 + rng.IntN(4)), Map: w.shards(), Limits: kv.DefaultLimits, Bounds: b,
+		Timers: timersAt(wire.Instant(seed/2%2) * wire.Instant(50*time.Millisecond)),
 	})
 	for id := range StreamID(3) {
 		w.hub.Open(id+1, kv.DefaultTenant)
 	}
 	return w
+}
+
+// timersAt returns timers that have measured a round trip.
+func timersAt(roundTrip wire.Instant) *timing.Timers {
+	timers := timing.New(timing.Settings{})
+	for i := range wire.Instant(3) {
+		now := (i + 1) * wire.Instant(time.Second)
+		timers.Heard(now, 2, &wire.Greeting{Stamp: now, Echo: now - roundTrip})
+	}
+	return timers
 }
 
 func (w *world) key() []byte { return []byte{byte('a' + w.rng.IntN(12))} }
@@ -428,7 +440,9 @@ func TestRandomWorlds(t *testing.T) {
 			for w.hub.Process(w.now).Unfinished {
 			}
 			l, h := w.hub.Load(), w.hub
-			h.rpc.Cancel(&h.tenant(kv.SystemShard).call)
+			for _, q := range h.tenant(kv.SystemShard).asked {
+				h.rpc.Cancel(&q.call)
+			}
 			h.Tick(w.now + wire.Instant(2*time.Second)) // a request for the map ends by itself
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
 				len(h.groups.list)+len(h.groups.byShards) > 0 ||

@@ -1,8 +1,11 @@
 package watch
 
 import (
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -20,19 +23,17 @@ func (all *tenants) needs(t *tenant) {
 	}
 }
 
-// tenant requests a tenant's current revision from its oracle, with one request at a
-// time for all that need it.
+// tenant requests a tenant's current revision from its oracle, in batches for all that need it.
 type tenant struct {
 	id kv.ShardID
 	// shards is its view of the shard map.
 	shards *placement.Map
 	groups []*group
 	due    bool
-	// waiting are served by the next request, asked by the one in progress.
-	waiting, asked revisionWaiters
-	call           shardrpc.Call
-	// askedAt is when call began. leaderless is set if watches have stopped waiting for it.
-	askedAt    wire.Instant
+	// waiting are served by the next request. asked are the requests in flight, oldest first.
+	waiting revisionWaiters
+	asked   []*revisionRequest
+	// leaderless is set if watches have stopped waiting for them.
 	leaderless bool
 	// checkGroups makes all groups advance to the revision of the next response. They
 	// last did at checkedAt.
@@ -41,6 +42,19 @@ type tenant struct {
 	// floor is the compacted revision in the last response.
 	floor kv.Revision
 }
+
+// revisionRequest is a request to the oracle.
+type revisionRequest struct {
+	revisionWaiters
+	call   shardrpc.Call
+	sentAt wire.Instant
+	// current and floor are the highest in the responses since it was sent. The oracle may get
+	// requests out of order, and progress must not go back.
+	current, floor kv.Revision
+}
+
+// askedMax bounds a tenant's requests in flight. An answer takes two round trips at most.
+const askedMax = 3 * timing.PipelineDepth
 
 type revisionWaiters struct {
 	watches    []*watch
@@ -54,7 +68,6 @@ func (h *Hub) tenant(id kv.ShardID) *tenant {
 	t := h.tenants.byID[id]
 	if t == nil {
 		t = &tenant{id: id, shards: h.rpc.Map().Of(id)}
-		t.call.Done = func(now wire.Instant, resp *wire.Response) { h.receiveOracle(now, t, resp) }
 		h.tenants.byID[id] = t
 	}
 	return t
@@ -70,31 +83,59 @@ func (h *Hub) awaitRevision(w *watch) {
 
 // askOracles sends a request for each tenant whose current revision is needed.
 func (h *Hub) askOracles() {
-	for _, o := range h.tenants.due {
-		if o.due = false; o.call.Pending() || o.waiting.empty() && !o.checkGroups {
-			continue
+	gap, pipelines := h.cfg.Timers.PipelineGap()
+	h.tenants.due = slices.DeleteFunc(h.tenants.due, func(o *tenant) bool {
+		switch {
+		case o.waiting.empty() && !o.checkGroups:
+		case len(o.asked) == 0:
+			h.askOracle(o)
+		case o.waiting.empty(), !pipelines, len(o.asked) >= askedMax: // due again after a response
+		default:
+			if next := o.asked[len(o.asked)-1].sentAt + wire.Instant(gap); h.now < next {
+				h.effects.WakeAt = wire.Earlier(h.effects.WakeAt, next)
+				return false
+			}
+			h.askOracle(o)
 		}
-		o.asked, o.waiting, o.askedAt = o.waiting, revisionWaiters{}, h.now
-		o.call.Shard, o.call.Policy = o.shards.Oracle(), shardrpc.Policy{Timeout: oracleTimeout}
-		o.call.Request = wire.Request{Oracle: &wire.OracleRequest{}}
-		h.rpc.Do(h.now, &o.call)
-	}
-	h.tenants.due = h.tenants.due[:0]
+		o.due = false
+		return true
+	})
 }
 
-// receiveOracle handles the response.
-func (h *Hub) receiveOracle(now wire.Instant, o *tenant, resp *wire.Response) {
+func (h *Hub) askOracle(o *tenant) {
+	q := &revisionRequest{revisionWaiters: o.waiting, sentAt: h.now}
+	q.call = shardrpc.Call{
+		Shard: o.shards.Oracle(), Policy: shardrpc.Policy{Timeout: oracleTimeout},
+		Request: wire.Request{Oracle: &wire.OracleRequest{}},
+		Done:    func(now wire.Instant, resp *wire.Response) { h.receiveOracle(now, o, q, resp) },
+	}
+	o.waiting, o.asked = revisionWaiters{}, append(o.asked, q)
+	h.rpc.Do(h.now, &q.call)
+}
+
+// receiveOracle handles a response. It answers the earlier requests too.
+func (h *Hub) receiveOracle(now wire.Instant, o *tenant, q *revisionRequest, resp *wire.Response) {
 	if resp.Oracle == nil {
-		if o.call.Shard = o.shards.Oracle(); !h.rpc.Map().HasRemoved(o.id) {
-			h.rpc.Retry(now, &o.call)
+		if q.call.Shard = o.shards.Oracle(); !h.rpc.Map().HasRemoved(o.id) {
+			h.rpc.Retry(now, &q.call)
 		}
 		return
 	}
 	h.tenants.needs(o)
-	asked := o.asked
-	o.asked = revisionWaiters{}
-	o.floor = resp.Oracle.Compacted
-	current := resp.Oracle.Base - 1
+	for _, a := range o.asked {
+		a.current, a.floor = max(a.current, resp.Oracle.Base-1), max(a.floor, resp.Oracle.Compacted)
+	}
+	o.floor = q.floor
+	answered := slices.Index(o.asked, q) + 1
+	for _, a := range o.asked[:answered] {
+		h.rpc.Cancel(&a.call)
+		h.serveWaiters(o, a.revisionWaiters, q.current)
+	}
+	o.asked = slices.Delete(o.asked, 0, answered)
+}
+
+// serveWaiters passes the current revision on.
+func (h *Hub) serveWaiters(o *tenant, asked revisionWaiters, current kv.Revision) {
 	if o.checkGroups {
 		o.checkGroups, o.checkedAt = false, h.now
 		for _, g := range o.groups {

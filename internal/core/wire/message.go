@@ -18,6 +18,14 @@ import (
 // different nodes can't be compared.
 type Instant int64
 
+// Earlier returns the earlier of two deadlines, where 0 means none.
+func Earlier(a, b Instant) Instant {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
 // Message is a message between two nodes. Exactly one field is set. It is immutable
 // once sent.
 type Message struct {

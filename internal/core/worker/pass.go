@@ -185,15 +185,15 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.Replies = w.calls.replies
 	w.effects.System = w.system.update(now)
 	w.effects.TenantModes = w.replicas.modes.update(w.replicas.schedule.active)
-	w.effects.WakeAt = w.rpc.SoonAt()
+	w.effects.WakeAt = wire.Earlier(w.rpc.SoonAt(), w.out.WakeAt)
 	for _, at := range [...]wire.Instant{
 		w.revisions.pauseUntil, w.revisions.heldUntil, w.replicas.schedule.background.copiedUntil,
 	} {
-		if at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
-			w.effects.WakeAt = at
+		if at > now {
+			w.effects.WakeAt = wire.Earlier(w.effects.WakeAt, at)
 		}
 	}
 	w.out.Sends, w.out.Saves = emptied(w.out.Sends), emptied(w.out.Saves)
 	w.out.Streams, w.out.Births = nil, nil
-	w.out.FlushSoon = false
+	w.out.FlushSoon, w.out.WakeAt = false, 0
 }
