@@ -143,7 +143,7 @@ var mutations = []mutation{
 	},
 	{
 		"puts-not-loaded", "internal/core/replica/txn_clear.go",
-		"c.put, err = mvcc.KeysWritten(cs.cfg.Engine, cs.cfg.Shard, h.locks[0].Range, c.rev)",
+		"c.put, err = mvcc.KeysWritten(cs.cfg.Engine, cs.cfg.Shard, c.keys(), c.rev)",
 		"c.put = new(mvcc.KeySet)",
 	},
 	{

@@ -10,8 +10,10 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/readplan"
+	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -103,11 +105,23 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	}
 	shard := s.routes().Locate(firstKey(&req)).ID
 	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req})
+	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
+		if err = s.use(ctx, feature.LargeTxnDeletes); err == nil {
+			r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
+		}
+	}
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
 	s.noteWriteOf(r.Txn)
 	return *r.Txn, nil
+}
+
+// canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get
+// the current revision of a tenant, which a read of the past needs.
+func (s *store) canClear(req *kv.TxnRequest) bool {
+	return txn.CanClear(req) && s.Support().Has(feature.LargeTxnDeletes) &&
+		(!s.tenant.IsTenant() || !mvcc.HasRevision(req))
 }
 
 // BumpRevision implements kv.Store.
@@ -216,7 +230,7 @@ func (s *store) doAdmitted(
 	t := threads[worker.Slot{Count: len(threads)}.Of(shard)]
 	now := t.clock.now()
 	req.Deadline = deadline(ctx, now, s.cfg.RequestTimeout)
-	if req.Txn != nil && req.Txn.DeletesRange() {
+	if req.Clears || req.Txn != nil && req.Txn.DeletesRange() {
 		req.CountDeadline = deadline(ctx, now, kv.DeleteTimeout)
 	}
 	r, err := t.do(ctx, now, req, slot)

@@ -102,10 +102,8 @@ func (s *kvServer) delete(ctx context.Context, r *pb.DeleteRangeRequest) (reply,
 	if err := checkDelete(r); err != nil {
 		return nil, err
 	}
-	resp, err := kv.Delete(ctx, s.api.store, deleteRequest(r))
-	if r.PrevKv && errors.Is(err, kv.ErrTooLarge) {
-		resp, err = s.api.deleteThenRead(ctx, keyRange(r.Key, r.RangeEnd))
-	}
+	ops := []kv.Op{{Delete: new(deleteRequest(r))}}
+	resp, err := s.api.runTxn(ctx, kv.TxnRequest{Success: ops})
 	if err != nil {
 		return nil, toEtcdError(err)
 	}

@@ -16,7 +16,7 @@ import (
 const leaderWaitMax = 500 * time.Millisecond
 
 // runTxn runs a transaction. The store's transactions need leaders, and have a bounded size. In
-// etcd one that only reads may do without either, so it is then served by ranges.
+// etcd they have any size, and serializable ones need no leader. So ranges then serve the reads.
 func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	soon, serializable := ctx, isSerializable(&req)
 	if serializable {
@@ -30,6 +30,9 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 	resp, err := a.store.Txn(soon, req)
 	if err != nil && (serializable || errors.Is(err, kv.ErrTooLarge) && mvcc.ReadOnly(&req)) {
 		return a.txnByRanges(ctx, req)
+	}
+	if errors.Is(err, kv.ErrTooLarge) {
+		return a.writeThenRead(ctx, req)
 	}
 	return resp, err
 }
@@ -64,35 +67,12 @@ func (a *API) txnByRanges(ctx context.Context, req kv.TxnRequest) (kv.TxnRespons
 	return kv.TxnResponse{}, kv.ErrTimeout
 }
 
-// deleteThenRead deletes a range whose previous versions are too large for a transaction, and reads
-// them at the revision before. It deletes nothing unless a response can hold them as they are now.
-func (a *API) deleteThenRead(ctx context.Context, keys kv.Range) (resp kv.TxnResponse, _ error) {
-	t := rangeTxn{api: a}
-	prev, err := t.addRead(a.limiters.waiters.ForList(ctx, 0), kv.RangeRequest{Range: keys})
-	if err == nil {
-		_, err = t.reserve(ctx)
-	}
-	if err == nil {
-		resp, err = kv.Delete(ctx, a.store, kv.DeleteRequest{Range: keys})
-	}
-	switch {
-	case errors.Is(err, kv.ErrCompacted):
-		return resp, kv.ErrTimeout
-	case err != nil || !resp.Wrote():
-		return resp, err
-	}
-	t.reads[0].req.Revision = resp.Revision - 1
-	if err := t.fill(ctx); err != nil {
-		return resp, errors.Join(kv.ErrUncertain, err)
-	}
-	resp.Results[0].Delete.Prev = prev.KVs
-	return resp, nil
-}
-
 // rangeTxn is one attempt to serve a read-only transaction by ranges at one revision.
 type rangeTxn struct {
 	api          *API
 	serializable bool
+	// hold lets each read survive a compaction.
+	hold bool
 	// at is the revision to read. With 0 each read takes the current one.
 	at kv.Revision
 	// reads are those of the chosen branches, and size is that of all their responses.
@@ -168,7 +148,7 @@ func (t *rangeTxn) holds(ctx context.Context, c *kv.Compare) (bool, error) {
 }
 
 func (t *rangeTxn) addRead(ctx context.Context, req kv.RangeRequest) (*kv.RangeResponse, error) {
-	if req.Revision > t.at {
+	if t.at != 0 && req.Revision > t.at {
 		return nil, kv.ErrFutureRevision
 	}
 	read, long := plannedRead{t.paged(req), new(kv.RangeResponse)}, &t.api.limiters.long
@@ -186,7 +166,7 @@ func (t *rangeTxn) addRead(ctx context.Context, req kv.RangeRequest) (*kv.RangeR
 // paged returns the request for the first page of a read. The reply applies its selection.
 func (t *rangeTxn) paged(req kv.RangeRequest) kv.RangeRequest {
 	req.Revision, req.Serializable = cmp.Or(req.Revision, t.at), t.serializable
-	req.BytesMax, req.Select = pageBytesMax, nil
+	req.BytesMax, req.Select, req.Hold = pageBytesMax, nil, t.hold
 	return req
 }
 

@@ -45,6 +45,7 @@ const (
 	NegativeLeases
 	KeysChangedTwice
 	TokenNonces
+	LargeTxnDeletes
 
 	count
 )
@@ -131,4 +132,8 @@ var table = [count]row{
 		refusal: "a transaction can put and delete the same key", barsDowngrade: true, format: 5,
 	},
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
+	LargeTxnDeletes: {
+		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
+		barsDowngrade: true, format: 5,
+	},
 }

@@ -99,7 +99,7 @@ func AppendClear(buf []byte, c Clear) []byte {
 
 // DecodeClear undoes AppendClear. It reports false for an effect that lists its writes.
 func DecodeClear(data []byte) (c Clear, ok bool, err error) {
-	if len(data) < 2 || data[0] != 0 || IsBatch(data) {
+	if len(data) < 2 || data[0] != 0 || IsBatch(data) || IsMixed(data) {
 		return c, false, nil
 	}
 	sub, n := binary.Uvarint(data[1:])

@@ -12,8 +12,8 @@ import (
 // eventBuffer has the recent events of a shard while clients poll for them.
 //
 // Invariant: it has every event above floor that this replica has applied, ordered by
-// revision, even if they were applied in another order. Events are never changed, and shared
-// by all answers.
+// revision and position, even if they were applied in another order. Events are never changed, and
+// shared by all answers.
 type eventBuffer struct {
 	on       bool
 	floor    kv.Revision
@@ -29,6 +29,10 @@ type bufferedChange struct {
 	bytes  int
 	// withPrev are the events with previous versions, once a poll asked for these.
 	withPrev []wire.ShardEvent
+}
+
+func (c *bufferedChange) follows(o *bufferedChange) bool {
+	return c.rev > o.rev || c.rev == o.rev && c.events[0].Sub > o.events[0].Sub
 }
 
 // eventBytes is the approximate size of an event in memory, without key and value.
@@ -79,7 +83,7 @@ func (b *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
 	}
 	b.bytes += c.bytes
 	i := len(b.changes)
-	for i > 0 && b.changes[i-1].rev > rev {
+	for i > 0 && b.changes[i-1].follows(&c) {
 		i--
 	}
 	b.changes = slices.Insert(b.changes, i, c)

@@ -116,3 +116,16 @@ func TestBufferSkipsWhatCannotFit(t *testing.T) {
 		t.Errorf("%s, floor %v, %v allocations", got, g.floor, allocs)
 	}
 }
+
+// A transaction's listed writes are applied before the keys that it clears.
+func TestBufferOrdersByPosition(t *testing.T) {
+	var b eventBuffer
+	b.start(1, 1<<20)
+	for _, sub := range []uint32{1, 0, 2} {
+		b.add(2, []mvcc.Write{{Key: []byte("k")}}, []uint32{sub})
+	}
+	events, _, _ := b.collect(1, 2, kv.RangeSet{{}}, 1<<20, nil)
+	if len(events) != 3 || events[0].Sub != 0 || events[1].Sub != 1 {
+		t.Errorf("got %+v", events)
+	}
+}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -40,6 +41,9 @@ type clearings struct {
 // and serializable reads see the whole deletion or none of it.
 type rangeClear struct {
 	rev kv.Revision
+	// ranges has the range, and then those that the transaction clears after it. They read as empty
+	// too, and puts into them wait for their turn.
+	ranges []mvcc.ClearRange
 	// put has the keys that were written in the range since.
 	put *mvcc.KeySet
 	// next is the start of the next part, as of the last applied entry. sub is the
@@ -71,28 +75,42 @@ const (
 	clearBytesMax = cost.SliceBytes / 10
 )
 
+func (c *rangeClear) keys() kv.Range { return c.ranges[0].Range }
+
 // rewind drops the proposals: a new term continues from the applied state.
 func (c *rangeClear) rewind() {
 	c.ahead = clearProposals{next: c.next, sub: c.sub}
 	c.ahead.puts.admitted = c.put.Len()
 }
 
-// checkClear refuses an effect that clears a range if the transaction holds other
-// locks.
-func (h *txnLocks) checkClear(effect []byte) error {
-	_, clears, err := mvcc.DecodeClear(effect)
-	if err == nil && clears && (len(h.locks) != 1 || !h.locks[0].Write) {
-		err = fmt.Errorf("transaction %v clears a range, but holds %v", h.txn, h.locks)
+// rangesToClear returns the ranges that an effect clears. It refuses those that are not locked.
+func (h *txnLocks) rangesToClear(rev kv.Revision, effect []byte) ([]mvcc.ClearRange, error) {
+	if mvcc.IsMixed(effect) {
+		m, err := mvcc.DecodeMixed(effect, rev)
+		for _, r := range m.Ranges {
+			covers := func(l kv.Range) bool { return l.ContainsRange(r.Range) }
+			if r.Empty() || !slices.ContainsFunc(h.lockSet().written, covers) {
+				return nil, fmt.Errorf("transaction %v clears %v without a lock", h.txn, r.Range)
+			}
+		}
+		return m.Ranges, err
 	}
-	return err
+	c, clears, err := mvcc.DecodeClear(effect)
+	switch {
+	case err != nil || !clears:
+		return nil, err
+	case len(h.locks) != 1 || !h.locks[0].Write:
+		return nil, fmt.Errorf("transaction %v clears a range, but holds %v", h.txn, h.locks)
+	}
+	return []mvcc.ClearRange{{Range: h.locks[0].Range, Sub: c.Sub}}, nil
 }
 
-// begin starts to delete the locked range.
+// begin starts to delete the first of some locked ranges.
 func (cs *clearings) begin(
-	b engine.Batch, h *txnLocks, rev kv.Revision, effect mvcc.Clear,
+	b engine.Batch, h *txnLocks, rev kv.Revision, ranges []mvcc.ClearRange,
 ) error {
 	h.clear = &rangeClear{
-		rev: rev, put: new(mvcc.KeySet), next: h.locks[0].Start, sub: effect.Sub,
+		rev: rev, ranges: ranges, put: new(mvcc.KeySet), next: ranges[0].Start, sub: ranges[0].Sub,
 	}
 	h.clear.rewind()
 	cs.locks.retryDue = true // ranges can be read again
@@ -116,6 +134,9 @@ func (cs *clearings) keep(b engine.Batch, h *txnLocks) error {
 	c := h.clear
 	value := binary.AppendUvarint(appendTxn(nil, h.txn), uint64(c.rev))
 	value = appendString(binary.AppendUvarint(value, uint64(c.sub)), c.next)
+	if len(h.locks) > 1 || !c.keys().ContainsRange(h.locks[0].Range) {
+		value = mvcc.AppendClearRanges(value, c.ranges)
+	}
 	return b.Set(txnKey(cs.cfg.Shard, keyspace.KindClearing, h.txn), value)
 }
 
@@ -127,11 +148,17 @@ func (cs *clearings) loadOne(_, value []byte) error {
 	in := recordReader{rest: value}
 	h := cs.locks.txns[in.txn()]
 	c := &rangeClear{rev: in.revision(), sub: in.sub(), next: in.string()}
-	if err := in.end("clearing"); err != nil || h == nil {
+	var err error
+	if len(in.rest) > 0 {
+		c.ranges, in.rest, err = mvcc.DecodeClearRanges(in.rest)
+	}
+	if err := errors.Join(err, in.end("clearing")); err != nil || h == nil {
 		return fmt.Errorf("%w: a range is cleared that nobody holds (%v)", kv.ErrCorrupt, err)
 	}
-	var err error
-	c.put, err = mvcc.KeysWritten(cs.cfg.Engine, cs.cfg.Shard, h.locks[0].Range, c.rev)
+	if len(c.ranges) == 0 {
+		c.ranges = []mvcc.ClearRange{{Range: h.locks[0].Range}}
+	}
+	c.put, err = mvcc.KeysWritten(cs.cfg.Engine, cs.cfg.Shard, c.keys(), c.rev)
 	c.rewind()
 	h.clear = c
 	return err
@@ -150,7 +177,7 @@ func (cs *clearings) canPropose(h *txnLocks) bool {
 func (h *txnLocks) left() mvcc.Clearing {
 	c := h.clear
 	return mvcc.Clearing{
-		Keys: kv.Range{Start: c.ahead.next, End: h.locks[0].End}, Revision: c.rev,
+		Keys: kv.Range{Start: c.ahead.next, End: c.keys().End}, Revision: c.rev,
 		Sub: c.ahead.sub, Skip: c.ahead.puts.sent,
 	}
 }
@@ -237,8 +264,11 @@ func (cs *clearings) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 	if len(rec.next) > 0 {
 		return cs.keep(b, h)
 	}
+	cs.noteGaps(c.keys(), c)
+	if len(c.ranges) > 1 {
+		return cs.begin(b, h, c.rev, c.ranges[1:])
+	}
 	h.clear = nil
-	cs.noteGaps(h.locks[0].Range, c)
 	cs.revisions.source.cleared(c.rev)
 	if err := cs.deleteRecord(b, keyspace.KindClearing, h.txn); err != nil {
 		return err

@@ -32,7 +32,12 @@ const clearPutsMax = 10_000
 // admits reports whether a transaction may put keys into a range that is being cleared,
 // because their old versions are deleted. If not, they are deleted next.
 func (cs *clearings) admits(h *txnLocks, req *kv.TxnRequest) bool {
-	c, keys := h.clear, h.locks[0].Range
+	c, keys := h.clear, h.clear.keys()
+	for _, later := range c.ranges[1:] {
+		for range mvcc.PutsIn(req, later.Range) {
+			return false
+		}
+	}
 	puts := &c.ahead.puts
 	admitted, new := true, 0
 	for key := range mvcc.PutsIn(req, keys) {
@@ -124,7 +129,7 @@ func (l *locks) notePut(writes []mvcc.Write) {
 			continue
 		}
 		for i := range writes {
-			if key := writes[i].Key; h.locks[0].Contains(key) {
+			if key := writes[i].Key; h.clear.keys().Contains(key) {
 				h.clear.put.Add(key)
 			}
 		}

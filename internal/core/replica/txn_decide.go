@@ -136,7 +136,7 @@ func (d *decisions) propose(h *txnLocks, data []byte) bool {
 func (d *decisions) refuseParts(
 	h *txnLocks, from Origin, rev kv.Revision, effect []byte, others []wire.Part, out *Output,
 ) bool {
-	_, err := d.partOf(h, rev, effect)
+	_, _, err := d.partOf(h, rev, effect)
 	for i := range others {
 		if _, bad := decodePart(rev, others[i].Effect); bad != nil {
 			err = fmt.Errorf("part of shard %v: %w", others[i].Shard, bad)
@@ -238,17 +238,20 @@ func (d *decisions) applyResolve(b engine.Batch, _ *raftpb.Entry, body []byte) e
 
 // applyPart writes a transaction's part in this shard, at its revision.
 func (d *decisions) applyPart(b engine.Batch, h *txnLocks, rev kv.Revision, effect []byte) error {
-	parts, err := d.partOf(h, rev, effect)
+	parts, ranges, err := d.partOf(h, rev, effect)
 	if err != nil {
 		return err
-	}
-	if clear, ok, err := mvcc.DecodeClear(effect); ok {
-		return errors.Join(err, d.clearings.begin(b, h, rev, clear))
 	}
 	for _, p := range parts {
 		if err := d.applyWrites(b, rev+kv.Revision(p.Offset), p.Part); err != nil {
 			return err
 		}
+	}
+	if len(ranges) > 0 {
+		return d.clearings.begin(b, h, rev, ranges)
+	}
+	if mvcc.IsMixed(effect) {
+		d.revisions.source.cleared(rev)
 	}
 	return nil
 }
@@ -264,16 +267,20 @@ func (d *decisions) applyWrites(b engine.Batch, rev kv.Revision, part mvcc.Part)
 }
 
 // partOf decodes a transaction's part, and checks that it can be applied.
-func (d *decisions) partOf(h *txnLocks, rev kv.Revision, effect []byte) ([]mvcc.BatchPart, error) {
+func (d *decisions) partOf(
+	h *txnLocks, rev kv.Revision, effect []byte,
+) ([]mvcc.BatchPart, []mvcc.ClearRange, error) {
 	parts, err := decodePart(rev, effect)
 	if err != nil || len(effect) == 0 {
-		return nil, err
+		return nil, nil, err
 	}
 	if rev <= h.lower || rev <= d.closed.upTo {
-		return nil, fmt.Errorf("transaction %v commits at %v, but %v is closed, its bound is %v",
+		return nil, nil, fmt.Errorf(
+			"transaction %v commits at %v, but %v is closed, its bound is %v",
 			h.txn, rev, d.closed.upTo, h.lower)
 	}
-	return parts, h.checkClear(effect)
+	ranges, err := h.rangesToClear(rev, effect)
+	return parts, ranges, err
 }
 
 // decodePart decodes and checks an effect, which may be empty. It returns the writes that it
@@ -284,6 +291,15 @@ func decodePart(rev kv.Revision, effect []byte) ([]mvcc.BatchPart, error) {
 	}
 	if _, ok, err := mvcc.DecodeClear(effect); ok {
 		return nil, errors.Join(err, (&mvcc.Part{}).Check(rev))
+	}
+	if mvcc.IsMixed(effect) {
+		// Each write is a part, since cleared keys may get the positions between two.
+		m, err := mvcc.DecodeMixed(effect, rev)
+		parts := make([]mvcc.BatchPart, len(m.Writes))
+		for i := range parts {
+			parts[i].Part = mvcc.Part{Writes: m.Writes[i : i+1], Subs: m.Subs[i : i+1]}
+		}
+		return parts, err
 	}
 	parts, err := mvcc.DecodeBatch(effect)
 	for i := 0; i < len(parts) && err == nil; i++ {

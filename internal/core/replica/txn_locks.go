@@ -191,8 +191,8 @@ func (l *locks) pending() bool { return len(l.order) > 0 }
 
 // clearsAny reports whether one of the keys is in a range that is being deleted.
 func (l *locks) clearsAny(keys [][]byte) bool {
-	return slices.ContainsFunc(l.order, func(h *txnLocks) bool {
-		return h.clear != nil && slices.ContainsFunc(keys, h.locks[0].Contains)
+	return slices.ContainsFunc(l.cleared(), func(c mvcc.Cleared) bool {
+		return slices.ContainsFunc(keys, c.Contains)
 	})
 }
 
@@ -207,10 +207,10 @@ func (l *locks) blocksPast(g *wire.MultiRead) bool {
 func (l *locks) cleared() []mvcc.Cleared {
 	var list []mvcc.Cleared
 	for _, h := range l.order {
-		if h.clear != nil {
-			list = append(list, mvcc.Cleared{
-				Range: h.locks[0].Range, Revision: h.clear.rev, Put: h.clear.put,
-			})
+		if c := h.clear; c != nil {
+			for _, r := range c.ranges {
+				list = append(list, mvcc.Cleared{Range: r.Range, Revision: c.rev, Put: c.put})
+			}
 		}
 	}
 	return list

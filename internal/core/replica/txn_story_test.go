@@ -20,6 +20,7 @@ import (
 //	prepare 1 count=a..f                          (locks and counts them, to clear the range)
 //	decide 1 index=3 rev=20 [a=x] [other=2:7]     resolve 1 [index=3] [rev=20 a=x]
 //	decide 1 index=3 rev=20 clear=0               (all that is locked goes, 0 is the first)
+//	decide 1 index=3 rev=20 g=x range=a..f@1      (g is put, and a..f goes from position 1 on)
 //	check-txn 1                                   multi-read 9 a b..c
 //
 // The default primary is this shard. A resolve without a revision aborts the
@@ -103,6 +104,7 @@ func (s *story) ending(
 	words []string, other func(kv.ShardID, uint64),
 ) (index uint64, rev kv.Revision, effect []byte) {
 	part := &mvcc.Part{}
+	var ranges []mvcc.ClearRange
 	for _, word := range words {
 		name, value, _ := strings.Cut(word, "=")
 		switch name {
@@ -113,6 +115,10 @@ func (s *story) ending(
 		case "other":
 			shard, of, _ := strings.Cut(value, ":")
 			other(kv.ShardID(s.revision(shard)), uint64(s.revision(of)))
+		case "range":
+			keys, sub, _ := strings.Cut(value, "@")
+			r := mvcc.ClearRange{Range: span(keys), Sub: uint32(s.revision(sub))}
+			ranges = append(ranges, r)
 		case "clear":
 			return index, rev, mvcc.AppendClear(nil, mvcc.Clear{Sub: uint32(s.revision(value))})
 		default:
@@ -122,7 +128,9 @@ func (s *story) ending(
 			part.Subs = append(part.Subs, uint32(len(part.Subs)))
 		}
 	}
-	if len(part.Writes) > 0 {
+	if len(ranges) > 0 {
+		effect = mvcc.AppendMixed(nil, mvcc.Mixed{Ranges: ranges, Part: *part})
+	} else if len(part.Writes) > 0 {
 		effect = mvcc.AppendPart(nil, part)
 	}
 	return index, rev, effect

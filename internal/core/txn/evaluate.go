@@ -3,7 +3,6 @@ package txn
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -23,9 +22,6 @@ var ErrStale = errors.New("txn: the revision to read at is compacted")
 // ErrOf. It also leaves out one whose compare depends on a revision of the batch, or on a range in
 // which the batch has written.
 func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
-	if t.clears {
-		return t.countCleared()
-	}
 	found, err := t.found()
 	if err != nil {
 		return err
@@ -73,20 +69,8 @@ func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 			seq++
 		}
 	}
-	return nil
-}
-
-// countCleared adds up the shards' key counts of a range to clear.
-func (t *Try) countCleared() error {
-	for _, p := range t.parts {
-		if got := &p.prepared.MultiRead.Results[0]; got.Code != wire.CodeOK {
-			return partError(got)
-		}
-		t.cleared += p.count()
-	}
-	if t.cleared > mvcc.ClearableMax {
-		return fmt.Errorf("%w: a transaction can't delete %d keys, the limit is %d",
-			kv.ErrTooLarge, t.cleared, mvcc.ClearableMax)
+	if t.clears {
+		return t.addSegments(&t.evaluated[0].Evaluation)
 	}
 	return nil
 }

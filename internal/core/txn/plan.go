@@ -17,6 +17,8 @@ type planner struct {
 	written kv.RangeSet
 	// deleted has the ranges that any branch deletes, put the keys that any puts.
 	deleted, put []kv.Range
+	// cleared has those of deleted whose keys are not listed.
+	cleared []kv.Range
 	// points has the keys that are read one by one. A transaction that revokes a lease
 	// reads many, some of them several times.
 	points map[string]*point
@@ -32,6 +34,9 @@ type point struct {
 func (p *planner) plan(req *kv.TxnRequest) {
 	p.findWrites(req)
 	p.txn(req)
+	if p.try.clears {
+		p.addCleared()
+	}
 	p.addCompared()
 }
 
@@ -81,10 +86,10 @@ func (p *planner) op(op kv.Op) {
 			KeysOnly: !op.Put.PrevKV && !op.Put.IgnoreValue,
 		}, true)
 		p.lease(op.Put)
+	case op.Delete != nil && p.try.clears && !op.Delete.IsPoint():
+		p.cleared = append(p.cleared, op.Delete.Range)
 	case op.Delete != nil:
-		p.addRead(kv.RangeRequest{
-			Range: op.Delete.Range, KeysOnly: !op.Delete.PrevKV, CountOnly: p.try.clears,
-		}, true)
+		p.addRead(kv.RangeRequest{Range: op.Delete.Range, KeysOnly: !op.Delete.PrevKV}, true)
 	}
 }
 

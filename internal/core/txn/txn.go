@@ -37,10 +37,11 @@ type Try struct {
 	// skipped are the locks that it did not get, and unlocked their keys. Reads of unread failed.
 	skipped          []kv.Range
 	unlocked, unread kv.RangeSet
-	// clears means that the try deletes a range with many keys: the shards only count
-	// them now, and delete them after the commit. cleared is their number.
-	clears  bool
-	cleared int64
+	// clears means that the try deletes ranges with many keys: see clear.go. segments are in the
+	// order of their keys, and cleared counts the keys of those that are deleted.
+	clears   bool
+	segments []segment
+	cleared  int64
 }
 
 // evaluated is a transaction that has run.
@@ -61,6 +62,8 @@ type part struct {
 	wide []kv.RangeRequest
 	// answers has the indexes of the reads that are parts of answered ones, or of compares.
 	answers map[int]bool
+	// effect is set in a try that clears.
+	effect mvcc.Mixed
 }
 
 // spreadRead is a range operation, and its places in the parts.
@@ -81,16 +84,6 @@ func New(
 	id wire.TxnID, req *kv.TxnRequest, m *placement.Map, here func(kv.ShardID) bool,
 ) *Try {
 	t := &Try{ID: id, req: req}
-	t.plan(m, here)
-	return t
-}
-
-// NewClear plans a try of a transaction that DeletesRange, over one or more shards,
-// whose range has too many keys to list them.
-func NewClear(
-	id wire.TxnID, req *kv.TxnRequest, m *placement.Map, here func(kv.ShardID) bool,
-) *Try {
-	t := &Try{ID: id, req: req, clears: true}
 	t.plan(m, here)
 	return t
 }
@@ -243,17 +236,15 @@ func (t *Try) MissingLeases() []kv.LeaseID {
 // Commit returns the request to the primary shard. rev is the first of the Revisions, which
 // were taken after all shards were prepared.
 func (t *Try) Commit(rev kv.Revision) *wire.Decide {
-	parts := t.number(rev)
+	var parts map[kv.ShardID][]mvcc.BatchPart
+	if !t.clears {
+		parts = t.number(rev)
+	}
 	d := &wire.Decide{Txn: t.ID, Revision: rev, PrepareIndex: t.primary.prepared.PrepareIndex}
-	sub := int64(0)
 	for _, p := range t.parts {
-		var effect []byte
-		if t.clears && p.count() > 0 {
-			effect = mvcc.AppendClear(nil, mvcc.Clear{Sub: uint32(sub)})
-			sub += p.count()
-		}
-		if writes := parts[p.shard.ID]; writes != nil {
-			effect = mvcc.AppendBatch(nil, writes)
+		effect := mvcc.AppendBatch(nil, parts[p.shard.ID])
+		if t.clears {
+			effect = t.clearEffect(p)
 		}
 		if p == t.primary {
 			d.Effect = effect
@@ -288,16 +279,11 @@ func (t *Try) number(rev kv.Revision) map[kv.ShardID][]mvcc.BatchPart {
 	return parts
 }
 
-// count returns the shard's number of keys in a range to clear.
-func (p *part) count() int64 { return p.prepared.MultiRead.Results[0].Range.Count }
-
 // Response returns the answer of the evaluated try: rev is the first revision of its writes,
 // or that of its reads if it writes nothing.
 func (t *Try) Response(rev kv.Revision) *kv.TxnResponse {
 	if t.clears {
-		return &kv.TxnResponse{Revision: rev, Succeeded: true, Results: []kv.Result{
-			{Delete: &kv.DeleteResponse{Deleted: t.cleared}},
-		}}
+		return t.clearResponse(rev)
 	}
 	if t.isBatch() {
 		return t.batchResponse(rev)

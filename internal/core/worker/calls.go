@@ -154,6 +154,10 @@ func (cs *calls) routeTxn(now wire.Instant, c *call) {
 		c.coordinator.start(now)
 		return
 	}
+	if c.req.Clears {
+		cs.coordinate(c).clearRange(now)
+		return
+	}
 	var shard *placement.Shard
 	for _, span := range mvcc.Spans(c.req.Txn) {
 		over := cs.shards().Overlapping(span)

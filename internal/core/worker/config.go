@@ -117,6 +117,9 @@ type Request struct {
 	// CountDeadline replaces Deadline, if it is later, while the keys of a large range
 	// to delete are counted. See Cancel.
 	CountDeadline wire.Instant
+	// Clears repeats a Txn that was too large, without listing the keys that it deletes. It needs
+	// txn.CanClear and feature.LargeTxnDeletes. A tenant's quota is not checked again.
+	Clears bool
 	// LongValues means that the answer to a range is probably long, even for a single key.
 	LongValues bool
 	// account measures the request, or the one for which the worker makes it.

@@ -38,7 +38,7 @@ type txnCoordinator struct {
 	rev kv.Revision
 	// committing means that the primary shard was asked to commit the try.
 	committing bool
-	// clears means that the range to delete has too many keys to list them.
+	// clears means that the ranges to delete have too many keys to list them.
 	clears bool
 	// activated means that a try has met a lease that was not active.
 	activated bool
@@ -99,7 +99,7 @@ func (t *txnCoordinator) plan() *txn.Try {
 // one revision.
 func (t *txnCoordinator) clearRange(now wire.Instant) {
 	// Another try would count again, so this one waits for locks.
-	t.clears, t.inLine = true, true
+	t.clears, t.inLine, t.cost = true, true, txn.Cost{}
 	t.dropTry(now)
 	t.startTry(now)
 }
@@ -281,9 +281,9 @@ func (t *txnCoordinator) commitEvaluated(now wire.Instant) {
 	case t.try.ReadOnly():
 		t.calls.finish(t.call, Reply{Txn: t.try.Response(t.try.At())})
 	case !t.try.Writes() && t.calls.tenant.IsTenant():
-		// The range to clear has become empty. Only the tenant's shard has a revision for that.
+		// There is nothing to clear any more. Only the tenant's shard has a revision for that.
 		t.dropTry(now)
-		t.call.coordinator = nil
+		t.call.coordinator, t.call.req.Clears = nil, false
 		t.calls.route(now, t.call)
 	case !t.try.Writes():
 		// The reads show the state at that revision only if the locks were still held
