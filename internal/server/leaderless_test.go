@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// TestCutOffNodeServesWhatItHas: it decides compares, and sends past events. The watch goes on
+// TestCutOffNodeServesWhatItHas: it sends past events, but decides no compare. The watch goes on
 // when the node is back.
 func TestCutOffNodeServesWhatItHas(t *testing.T) {
 	for _, shards := range []int{1, 3} {
@@ -37,11 +37,12 @@ func testCutOff(t *testing.T, shards int) {
 	d.cut.Store(true)
 	advance(5 * time.Second)
 
+	// A stale answer would tell a client that it still holds a lock.
 	txn, err := pb.NewKVClient(d.conns[2]).Txn(ctx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Result: pb.Compare_GREATER}},
 	})
-	if !txn.GetSucceeded() {
-		t.Errorf("compare: got %v, %v", txn, err)
+	if err == nil {
+		t.Errorf("a compare is decided without a leader: %v", txn)
 	}
 	stream, err := pb.NewWatchClient(d.conns[2]).Watch(ctx)
 	if err != nil {

@@ -37,10 +37,10 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 	return resp, err
 }
 
-// isSerializable reports whether req is not empty, and has only compares and serializable ranges.
+// isSerializable reports whether req has operations, and all are serializable ranges.
 func isSerializable(req *kv.TxnRequest) bool {
 	needsLeader := func(op kv.Op) bool { return op.Range == nil || !op.Range.Serializable }
-	return len(req.Compares)+len(req.Success)+len(req.Failure) > 0 &&
+	return len(req.Success)+len(req.Failure) > 0 &&
 		!slices.ContainsFunc(req.Success, needsLeader) &&
 		!slices.ContainsFunc(req.Failure, needsLeader)
 }
