@@ -197,7 +197,7 @@ func (c *checker) checkWriter(op *Op) error {
 	if len(v.writes) == 0 {
 		return errors.New("it writes nothing")
 	}
-	if commit == nil || !sameWrites(op.Txn, commit.Writes, v.writes) {
+	if commit == nil || !sameWrites(op, commit.Writes, v.writes) {
 		held := "nothing"
 		if commit != nil {
 			held = describeWrites(rev, commit.Writes)
@@ -211,15 +211,21 @@ func (c *checker) checkWriter(op *Op) error {
 // sameWrites reports whether a commit has the writes that a transaction should have
 // made. A large range is deleted in parts, and keys that are put again meanwhile go
 // first.
-func sameWrites(txn *kv.TxnRequest, held, want []Write) bool {
-	if txn.DeletesRange() {
-		held = slices.Clone(held)
-		slices.SortFunc(held, func(a, b Write) int { return cmp.Compare(a.Key, b.Key) })
-		for i := range held {
-			held[i].Sub = uint32(i)
-		}
+func sameWrites(op *Op, held, want []Write) bool {
+	if op.Clears || op.Txn.DeletesRange() {
+		held, want = byKey(held), byKey(want)
 	}
 	return slices.Equal(held, want)
+}
+
+// byKey returns writes with the positions that the order of their keys gives them.
+func byKey(writes []Write) []Write {
+	writes = slices.Clone(writes)
+	slices.SortFunc(writes, func(a, b Write) int { return cmp.Compare(a.Key, b.Key) })
+	for i := range writes {
+		writes[i].Sub = uint32(i)
+	}
+	return writes
 }
 
 // claim assigns the commit at an operation's revision to the operation.

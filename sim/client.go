@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -119,13 +121,20 @@ func (c *tenant) ask(n *node, op *Op) {
 	if c.calm || c.healed {
 		patience += 2 * time.Second // for operations that queue for locks on a slow network
 	}
-	patience = c.cfg.stretch(patience)
+	patience, op.Clears = c.cfg.stretch(patience), c.clears(op)
 	t := n.threads[c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		c.lastDeadline = max(c.lastDeadline, c.now+Time(n.local(patience)))
 		t.submit(now, op.request(now+wire.Instant(patience)))
 	}})
 	c.giveUpAfter(n, op, n.local(patience)+500*time.Millisecond)
+}
+
+// clears chooses transactions for the path of large deletes. It takes none of a tenant, whose quota
+// only the first attempt checks.
+func (c *cluster) clears(op *Op) bool {
+	return c.cfg.Load.Clearers > 0 && op.ID%2 == 0 && op.Txn != nil && !op.tenant.id.IsTenant() &&
+		!op.Txn.DeletesRange() && txn.CanClear(op.Txn) && c.mayUse(feature.LargeTxnDeletes)
 }
 
 // giveUpAfter ends an operation that has no answer after a time. Where outcomes are forgotten
@@ -209,7 +218,7 @@ func (c *tenant) finish(op *Op, r worker.Reply) {
 // request returns the operation as a request to a worker.
 func (o *Op) request(deadline wire.Instant) worker.Request {
 	req := worker.Request{ID: o.ID, Txn: o.Txn, Range: o.Range, Deadline: deadline}
-	req.Tenant = o.tenant.id
+	req.Tenant, req.Clears = o.tenant.id, o.Clears
 	req.LongValues = o.ID%4 == 0 // so that followers read single keys too
 	if o.BumpTo != 0 {
 		req.Txn, req.BumpTo = nil, o.BumpTo

@@ -54,7 +54,7 @@ func (c *checker) fits(op *Op, commit *Commit) bool {
 	}
 	v := &view{model: c.model, at: commit.Revision - 1, rev: commit.Revision}
 	v.run(op.Txn)
-	return !v.missing && sameWrites(op.Txn, commit.Writes, v.writes)
+	return !v.missing && sameWrites(op, commit.Writes, v.writes)
 }
 
 // sameTxn compares answers to a transaction, except for the revision, which is checked

@@ -23,6 +23,8 @@ type Op struct {
 	Record  *RecordOp
 	// BumpTo skips revisions. Txn is empty then, since the answer is that of such a transaction.
 	BumpTo kv.Revision
+	// Clears makes Txn delete its ranges in parts, as if it had been too large.
+	Clears bool
 	// Again is the ID of the operation that it repeats, 0 for none.
 	Again uint64
 	Span
