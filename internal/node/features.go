@@ -45,9 +45,11 @@ func (s *store) use(ctx context.Context, f feature.Feature) error {
 // peerFormats are the data formats that the node tells its peers.
 var peerFormats = wire.Formats{Min: member.Format, Max: uint32(feature.FormatMax())}
 
-// checkRelease refuses a node that could not apply the log of a cluster with this map.
-func checkRelease(m *placement.Map, hello *wire.Hello) error {
-	if format := m.Format(); int(hello.Formats.Max) < format {
+// checkRelease refuses a node that could not apply the cluster's log. After a restore or a
+// recovery, only the directory may have the format. Releases before tenants don't tell theirs.
+func (r *resources) checkRelease(hello *wire.Hello) error {
+	format := max(r.shards.Map().Format(), r.dir.Format())
+	if format >= feature.Tenants.Format() && int(hello.Formats.Max) < format {
 		return kv.Invalid("the cluster has used features that the version of Miruvor on %s does "+
 			"not support: upgrade it to %s or later", hello.Node.Name,
 			feature.WithFormat(format).Release())

@@ -24,7 +24,7 @@ func TestFirstUseBarsDowngrade(t *testing.T) {
 	old := &wire.Hello{Formats: wire.Formats{Min: 1, Max: format030}}
 	barred := func(i int) error {
 		desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
-		refusal := checkRelease(c.nodes[i].shards.Map(), old)
+		refusal := c.nodes[i].checkRelease(old)
 		if err != nil || desc.Format <= format030 || refusal == nil ||
 			!strings.Contains(refusal.Error(), feature.NegativeLeases.Release()) {
 			return errors.Join(fmt.Errorf("n%d has %+v", i+1, desc), err, refusal)
@@ -45,4 +45,20 @@ func TestFirstUseBarsDowngrade(t *testing.T) {
 	}
 	c.start(2)
 	c.await("the new format", func() error { return errors.Join(barred(0), barred(2)) })
+}
+
+// TestDirectoryAloneBarsDowngrade has the state after a restore: the map lacks the format.
+func TestDirectoryAloneBarsDowngrade(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitAll()
+	old := &wire.Hello{Formats: wire.Formats{Min: 1, Max: 1}}
+	for _, f := range []feature.Feature{feature.MapChanges, feature.NegativeLeases} {
+		if err := c.nodes[0].dir.RaiseFormat(f.Format()); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.nodes[0].checkRelease(old); (err == nil) != f.In(feature.Level020) {
+			t.Errorf("0.2.0 connects after %v: %v", f, err)
+		}
+	}
 }

@@ -40,7 +40,7 @@ func (h handler) Hello(hello *wire.Hello) error {
 	case err != nil:
 		return err
 	}
-	if err := checkRelease(state.Map, hello); err != nil {
+	if err := h.n.checkRelease(hello); err != nil {
 		return err
 	}
 	if err := state.CheckRecovered(hello, h.n.engine); err != nil {

@@ -62,7 +62,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
-	if err := checkRelease(n.shards.Map(), hello); err != nil {
+	if err := n.checkRelease(hello); err != nil {
 		return nil, err
 	}
 	id, isNew, err := n.addNode(ctx, lifecycle.Newcomer{

@@ -193,6 +193,13 @@ func (d *Dir) FollowMap(self kv.NodeID) error {
 	return d.WriteDescription()
 }
 
+// Format returns the format of a directory that is in use.
+func (d *Dir) Format() int {
+	d.describing.Lock()
+	defer d.describing.Unlock()
+	return d.Desc.Format
+}
+
 // RaiseFormat durably raises the format, if it is lower, so that earlier releases refuse the
 // directory.
 func (d *Dir) RaiseFormat(format int) error {
