@@ -71,7 +71,7 @@ const (
 	// revision.
 	oracleTimeout = timing.RoundTrip
 	// oracleSilence is the time after which serializable watches do without that revision.
-	oracleSilence = timing.Commit
+	oracleSilence = time.Second
 	// checkEvery is how often groups have to reach the current revision, although no
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.

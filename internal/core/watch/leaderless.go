@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -46,7 +47,7 @@ func (h *Hub) startLeaderless() {
 func (h *Hub) silentTenants() (silent []*tenant) {
 	for _, t := range h.tenants.byID {
 		if len(t.asked) > 0 && t.asked[0].call.Pending() &&
-			h.now-t.asked[0].sentAt >= h.cfg.Timers.Of(oracleSilence) {
+			h.now-t.asked[0].sentAt >= wire.Instant(h.cfg.Timers.Beyond(oracleSilence)) {
 			silent = append(silent, t)
 		}
 	}
