@@ -23,14 +23,20 @@ type raftClock struct {
 // timeout returns a timeout for this node's election timeout.
 func (g *group) timeout(t timing.Timeout) wire.Instant { return g.cfg.Timing.Of(t) }
 
-// electionTimeout is the node's, unless that is too short for the leader's heartbeats. Until
-// the first of its term, these count as the rarest.
+// electionTimeout suits the distance to the voters, and the leader's heartbeats. Until the first of
+// its term, these count as the rarest.
 func (g *group) electionTimeout() time.Duration {
 	lease := g.leaderLease.asked
 	if g.role.lead != 0 && g.leaderLease.askedIn != g.role.term {
 		lease = timing.LeaseMax
 	}
-	return max(g.cfg.Timing.Election(), timing.ElectionOf(lease))
+	election := max(g.cfg.Timing.Settings().ElectionTimeout(), timing.ElectionOf(lease))
+	for _, r := range g.state.desc.Replicas {
+		if !r.Learner {
+			election = max(election, g.cfg.Timing.ElectionWith(r.Node))
+		}
+	}
+	return election
 }
 
 // tickRaft ticks Raft, or skips the tick. A leader sends its heartbeats either way.

@@ -36,8 +36,8 @@ type Timers struct {
 }
 
 type peer struct {
-	// stamp is that of its last greeting, which arrived at heardAt.
-	stamp, heardAt wire.Instant
+	// stamp and echo are those of its last greeting, which arrived at heardAt.
+	stamp, echo, heardAt wire.Instant
 	// roundTrips has the newest first. That one is the least since sampledAt.
 	roundTrips [samples]time.Duration
 	sampledAt  wire.Instant
@@ -71,6 +71,20 @@ func (t *Timers) RoundTrip() time.Duration {
 // Election returns the election timeout: the setting, unless that is too short for the distance.
 func (t *Timers) Election() time.Duration {
 	return max(t.Settings().ElectionTimeout(), electionRoundTrips*t.RoundTrip())
+}
+
+// ElectionWith is Election for the distance to one peer.
+func (t *Timers) ElectionWith(id kv.NodeID) time.Duration {
+	election := t.Settings().ElectionTimeout()
+	if t.Election() == election {
+		return election
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.peers[id]; p != nil {
+		return max(election, electionRoundTrips*p.roundTrip())
+	}
+	return election
 }
 
 // Duration stretches a timeout by as much as the election timeout exceeds its default.
@@ -116,13 +130,18 @@ func (t *Timers) Heard(now wire.Instant, from kv.NodeID, g *wire.Greeting) {
 			delete(t.peers, id)
 			continue
 		}
-		farthest = max(farthest, slices.Min(p.roundTrips[:]))
+		farthest = max(farthest, p.roundTrip())
 	}
 	t.roundTrip.Store(int64(farthest))
 }
 
+func (p *peer) roundTrip() time.Duration { return slices.Min(p.roundTrips[:]) }
+
 func (p *peer) heard(now wire.Instant, g *wire.Greeting) {
-	if p.stamp, p.heardAt = g.Stamp, now; g.Echo == 0 {
+	if g.Stamp <= p.stamp && g.Echo != 0 && g.Echo <= p.echo {
+		return // a copy, or it was overtaken
+	}
+	if p.stamp, p.heardAt, p.echo = g.Stamp, now, g.Echo; g.Echo == 0 {
 		return
 	}
 	if now-p.sampledAt >= sampleGap {

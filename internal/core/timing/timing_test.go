@@ -45,7 +45,16 @@ func TestElectionFollowsTheDistance(t *testing.T) {
 	greet(5, 120*ms, ElectionDefault)
 	greet(2, 700*ms, ElectionDefault)
 	greet(1, 700*ms, 3500*ms)
+	if far, other := here.ElectionWith(2), here.ElectionWith(3); far != 3500*ms || other != 600*ms {
+		t.Errorf("with the distant peer it is %v, with another %v", far, other)
+	}
 	greet(1, ms, ElectionDefault)
+	late := there.Stamp(now+skew, 1, wire.Greeting{}).Greeting
+	for range 1 + samples {
+		here.Heard(now, 2, late)
+		now += wire.Instant(time.Second)
+	}
+	greet(0, ms, ElectionDefault) // copies of a greeting measure nothing
 	greet(3, 3*time.Second, 5*time.Second)
 	if here.Heard(now+2*peerLifetime, 3, &wire.Greeting{}); here.Election() != ElectionDefault {
 		t.Errorf("a silent peer still counts: %v", here.Election())
