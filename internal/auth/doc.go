@@ -16,7 +16,7 @@
 //  2. Once a revocation is acknowledged, no node grants the permission. A node that can't
 //     reach the system shard for longer than ViewTTL allows only stale reads. The
 //     exception is a node that is partitioned at the moment authentication is enabled: it
-//     finds out only when it reconnects.
+//     finds out only when it reaches a node that knows (missed.go).
 //  3. A node refreshes the rules before it denies a call, so grants take effect
 //     everywhere at once.
 //  4. Passwords are stored as bcrypt hashes. Neither they nor tokens are logged.

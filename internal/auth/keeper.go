@@ -84,6 +84,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	k.stop = stop
 	if k.host, _ = records.(Host); k.host != nil {
 		k.host.Answer(viewTopic, k.answerView)
+		k.host.Answer(enabledTopic, k.answerEnabled)
 		k.stopped.Go(func() { k.settleAbandoned(ctx) })
 	}
 	if policy.JWT == nil {
@@ -108,6 +109,7 @@ func (k *Keeper) poll(ctx context.Context) {
 		k.stopped.Go(func() {
 			if _, err := k.read(ctx); err != nil && ctx.Err() == nil {
 				k.log.Debug("users and roles not read", "err", err)
+				k.askIfEnabled(ctx)
 			}
 			if first {
 				close(k.firstFetchDone)

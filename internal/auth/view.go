@@ -17,7 +17,7 @@ type view struct {
 	routes  *routes
 	// confirmed is the start of the last fetch that found this version current, and fetch
 	// is its number. since is the end of the first such fetch. All are zero for a view
-	// loaded from local storage.
+	// from local storage or from a peer.
 	confirmed, since time.Time
 	fetch            uint64
 }

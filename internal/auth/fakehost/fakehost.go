@@ -21,7 +21,7 @@ type Host struct {
 	shards []kv.TenantShard
 	// stores also has those of removed tenants.
 	stores  []*kvfake.Store
-	answers []func([]byte) []byte
+	answers map[string][]func([]byte) []byte
 }
 
 // AddTenant implements kv.TenantAdmin.
@@ -84,18 +84,21 @@ func (*Host) RefreshMap(context.Context) error { return nil }
 // Support implements auth.Host.
 func (*Host) Support() feature.Support { return feature.All(feature.Current) }
 
-// Answer implements meter.Cluster, for one topic.
-func (h *Host) Answer(_ string, f func([]byte) []byte) {
+// Answer implements meter.Cluster.
+func (h *Host) Answer(topic string, f func([]byte) []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.answers = append(h.answers, f)
+	if h.answers == nil {
+		h.answers = map[string][]func([]byte) []byte{}
+	}
+	h.answers[topic] = append(h.answers[topic], f)
 }
 
 // AskAll implements meter.Cluster.
-func (h *Host) AskAll(_ context.Context, _ string, query []byte) (all []meter.Answer) {
+func (h *Host) AskAll(_ context.Context, topic string, query []byte) (all []meter.Answer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range h.answers {
+	for _, f := range h.answers[topic] {
 		all = append(all, meter.Answer{Data: f(query)})
 	}
 	return all

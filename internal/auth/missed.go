@@ -1,0 +1,52 @@
+package auth
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// enabledTopic asks a node for its tables, if they are newer than a version and have authentication
+// enabled. The answer is their version and their record.
+const enabledTopic = "users-enabled"
+
+func (k *Keeper) answerEnabled(query []byte) []byte {
+	version, _ := binary.Uvarint(query)
+	v := k.known.Load()
+	if v == nil || !v.tables.Enabled || v.version <= version {
+		return nil
+	}
+	data, err := json.Marshal(&v.tables)
+	if err != nil {
+		return nil
+	}
+	return append(binary.AppendUvarint(nil, v.version), data...)
+}
+
+// askIfEnabled is for a node that can't reach the system shard. Its view without authentication
+// does not expire, and other shards may still send it new keys. So it asks the nodes that it does
+// reach. Their tables are not confirmed, and allow only serializable reads.
+func (k *Keeper) askIfEnabled(ctx context.Context) {
+	v := k.known.Load()
+	if k.host == nil || v == nil || v.tables.Enabled {
+		return
+	}
+	for _, a := range k.host.AskAll(ctx, enabledTopic, binary.AppendUvarint(nil, v.version)) {
+		version, n := binary.Uvarint(a.Data)
+		if n <= 0 {
+			continue
+		}
+		next, err := newView(kv.Record{Version: version, Data: a.Data[n:]})
+		if err != nil {
+			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
+			continue
+		}
+		k.installing <- struct{}{}
+		if version > k.known.Load().version {
+			k.install(next)
+		}
+		<-k.installing
+	}
+}

@@ -1,0 +1,33 @@
+package auth_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// TestMissedEnableIsLearnedFromPeers has a node that reaches another, but not the system shard.
+func TestMissedEnableIsLearnedFromPeers(t *testing.T) {
+	inHosting(t, func(h *hosting) {
+		read := func(ctx context.Context) error {
+			_, err := h.here.Range(ctx, kv.RangeRequest{Serializable: true})
+			return err
+		}
+		h.is(h.here.Change(h.by("root"), auth.Disable), nil)
+		<-time.After(auth.ViewTTL)
+		h.mortal.cutOff.Store(true)
+		<-time.After(2 * auth.ViewTTL)
+		h.is(read(h.t.Context()), nil)
+
+		h.is(h.there.Change(h.t.Context(), auth.Enable([]byte("key"))), nil)
+		h.is(read(h.t.Context()), kv.ErrUnauthenticated)
+		h.is(read(h.by("root")), nil)
+
+		h.mortal.cutOff.Store(false)
+		_, err := kv.Put(h.by("root"), h.here, kv.PutRequest{Key: []byte("k")})
+		h.is(err, nil)
+	})
+}
