@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -28,6 +29,11 @@ func (n *Node) Mode() (wire.Mode, uint64) {
 func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, error) {
 	if err := s.space.checkRoom(); err != nil && len(req.Changes) > 0 {
 		return wire.Followed{}, err
+	}
+	for _, f := range replica.FeaturesOf(req.Changes) {
+		if err := s.use(ctx, f); err != nil {
+			return wire.Followed{}, err
+		}
 	}
 	r, err := s.doAt(ctx, worker.FollowShard(s.routes(), &req), worker.Request{Follow: &req})
 	if err != nil {

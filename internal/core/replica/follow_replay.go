@@ -41,6 +41,20 @@ func EditChanges(
 	return edited, nil
 }
 
+// FeaturesOf returns the features with a format that changes from AppendChange need. Malformed
+// changes are left for the leader to refuse.
+func FeaturesOf(changes []byte) (needed []feature.Feature) {
+	effects, _ := decodeEffects(changes)
+	for _, e := range effects {
+		for i := range e.writes {
+			if e.writes[i].Undoes {
+				needed = append(needed, feature.KeysChangedTwice)
+			}
+		}
+	}
+	return needed
+}
+
 // link checks the changes of a request against the applied state, and returns them as effects.
 // It returns kv.ErrConflict if the other cluster has another history.
 func (f *following) link(req *wire.Follow) ([]byte, error) {
