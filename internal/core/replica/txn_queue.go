@@ -142,6 +142,12 @@ func (q *queue) submitBump(now wire.Instant, from Origin, to kv.Revision, out *O
 	q.evaluate(out)
 }
 
+// reaches reports whether a revision is assigned, or an evaluated bump will skip to it.
+func (q *queue) reaches(rev kv.Revision) bool {
+	return rev <= q.revisions.lastAssigned ||
+		slices.ContainsFunc(q.evaluated, func(it *pendingTxn) bool { return it.bumpTo >= rev })
+}
+
 // unblock puts the transactions that waited for locks before all others.
 func (q *queue) unblock() { q.arrived, q.blocked = append(q.blocked, q.arrived...), nil }
 
@@ -257,6 +263,9 @@ func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Out
 	it.bytes += effect
 	q.bytes += effect
 	q.logBytes += effect
+	if it.bumpTo != 0 && q.reaches(it.bumpTo) {
+		it.bumpTo = 0 // a repeated bump only waits for the first
+	}
 	if it.writes() {
 		q.overlay.Add(it.seq, mvcc.Provisional(it.seq), it.eval.Writes)
 		q.revisions.unnumbered++

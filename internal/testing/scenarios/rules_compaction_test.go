@@ -181,3 +181,18 @@ func TestBump(t *testing.T) {
 		st.agree()
 	})
 }
+
+// A bump that is repeated while the first is in flight takes no further revision. An import would
+// otherwise write all later keys one revision too high.
+func TestRepeatedBump(t *testing.T) {
+	const to = 100
+	prove(t, setting{}, func(st *cluster) {
+		h := st.node(3)
+		first, again := h.ask(worker.Request{BumpTo: to}), h.ask(worker.Request{BumpTo: to})
+		st.must(st.await(first).Err)
+		st.must(st.await(again).Err)
+		if got := h.put("a", "1"); got != to+1 {
+			st.Failf("the next write has %v", got)
+		}
+	})
+}
