@@ -42,6 +42,18 @@ func (s *store) use(ctx context.Context, f feature.Feature) error {
 	return s.dir.RaiseFormat(f.Format()) // the other nodes follow the map
 }
 
+// announceFormat records a format that a restore or a recovery has left in the directory alone, so
+// that new nodes get it too. Those up to that of tenants follow from the rest of the map.
+func (k *mapKeeper) announceFormat(ctx context.Context) error {
+	format := k.dir.Format()
+	if format <= max(feature.Tenants.Format(), k.shards.Map().Format()) {
+		return nil
+	}
+	return k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		return m.Use(feature.WithFormat(format)), nil
+	})
+}
+
 // peerFormats are the data formats that the node tells its peers.
 var peerFormats = wire.Formats{Min: member.Format, Max: uint32(feature.FormatMax())}
 

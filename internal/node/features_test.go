@@ -61,4 +61,10 @@ func TestDirectoryAloneBarsDowngrade(t *testing.T) {
 			t.Errorf("0.2.0 connects after %v: %v", f, err)
 		}
 	}
+	c.await("the format in the map", func() error {
+		if got := c.nodes[0].shards.Map().Format(); got != feature.NegativeLeases.Format() {
+			return fmt.Errorf("it is %d", got)
+		}
+		return nil
+	})
 }

@@ -168,6 +168,9 @@ func (k *mapKeeper) maintain() {
 	if k.Standing().Leader == 0 {
 		return
 	}
+	if err := k.announceFormat(ctx); err != nil {
+		k.log.Debug("the cluster may not know the directory's format yet", "error", err)
+	}
 	// The name comes first: a node on another one's directory must not change its address.
 	if err := k.announceName(ctx); err != nil {
 		k.log.Debug("the cluster may not know the node's name yet", "error", err)
