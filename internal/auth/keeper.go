@@ -74,15 +74,16 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	if r, ok := records.LocalRecord(kv.RecordTokens); ok {
 		k.renewals.install(r)
 	}
+	k.host, _ = records.(Host)
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
-		if v, err := newView(r); err == nil {
+		if v, err := newView(r); err == nil && !k.lacksEnable(v) {
 			k.updateAccounts(v)
 			k.known.Store(v)
 		}
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
-	if k.host, _ = records.(Host); k.host != nil {
+	if k.host != nil {
 		k.host.Answer(viewTopic, k.answerView)
 		k.host.Answer(enabledTopic, k.answerEnabled)
 		k.stopped.Go(func() { k.settleAbandoned(ctx) })
@@ -223,6 +224,7 @@ func (k *Keeper) install(v *view) {
 	k.updateAccounts(v)
 	k.known.Store(v)
 	k.recheckWatches(v) // also those that were added meanwhile
+	k.noteAuth(v)
 }
 
 func (k *Keeper) recheckWatches(v *view) {

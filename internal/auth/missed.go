@@ -50,3 +50,19 @@ func (k *Keeper) askIfEnabled(ctx context.Context) {
 		<-k.installing
 	}
 }
+
+// noteAuth lets the next start know whether authentication was enabled.
+func (k *Keeper) noteAuth(v *view) {
+	if k.host == nil {
+		return
+	}
+	if err := k.host.NoteAuth(v.tables.Enabled); err != nil {
+		k.log.Warn("the state of authentication is not recorded on this node", "err", err)
+	}
+}
+
+// lacksEnable reports whether a view from the node's replica would let everybody in, although the
+// node knew better before its restart.
+func (k *Keeper) lacksEnable(v *view) bool {
+	return k.host != nil && !v.tables.Enabled && k.host.HadAuth()
+}

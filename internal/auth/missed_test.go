@@ -2,6 +2,7 @@ package auth_test
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -29,5 +30,22 @@ func TestMissedEnableIsLearnedFromPeers(t *testing.T) {
 		h.mortal.cutOff.Store(false)
 		_, err := kv.Put(h.by("root"), h.here, kv.PutRequest{Key: []byte("k")})
 		h.is(err, nil)
+	})
+}
+
+// laggingHost has a replica of the system shard without any users.
+type laggingHost struct{ *mortalHost }
+
+func (laggingHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, true }
+
+func TestRestartRemembersEnable(t *testing.T) {
+	inHosting(t, func(h *hosting) {
+		h.mortal.cutOff.Store(true)
+		k := auth.NewKeeper(laggingHost{h.mortal}, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer k.Close()
+		ctx, cancel := context.WithTimeout(h.t.Context(), time.Second)
+		defer cancel()
+		_, err := auth.NewGuard(h.host, k).Range(ctx, kv.RangeRequest{Serializable: true})
+		h.is(err, kv.ErrNoLeader)
 	})
 }

@@ -20,6 +20,9 @@ type Host interface {
 	RefreshMap(ctx context.Context) error
 	// Support returns which features the cluster may use.
 	Support() feature.Support
+	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
+	NoteAuth(enabled bool) error
+	HadAuth() bool
 }
 
 // Shards returns the tenants' shards, without any check of callers. It is nil without a Host.

@@ -39,6 +39,12 @@ func (s *store) LocalRecord(name kv.RecordName) (r kv.Record, ok bool) {
 	return r, err == nil
 }
 
+// HadAuth implements auth.Host.
+func (n *Node) HadAuth() bool { return n.dir.HadAuth() }
+
+// NoteAuth implements auth.Host.
+func (n *Node) NoteAuth(enabled bool) error { return n.dir.NoteAuth(enabled) }
+
 // ReplaceRecord implements kv.RecordStore.
 func (s *store) ReplaceRecord(
 	ctx context.Context, name kv.RecordName, version uint64, data []byte,

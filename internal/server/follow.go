@@ -39,6 +39,12 @@ var _ auth.Host = followingNode{}
 // Support implements auth.Host.
 func (f followingNode) Support() feature.Support { return f.node.Support() }
 
+// HadAuth implements auth.Host.
+func (f followingNode) HadAuth() bool { return f.node.HadAuth() }
+
+// NoteAuth implements auth.Host.
+func (f followingNode) NoteAuth(enabled bool) error { return f.node.NoteAuth(enabled) }
+
 // DescribeTenant implements auth.Host.
 func (f followingNode) DescribeTenant(
 	ctx context.Context, id kv.ShardID,

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -16,6 +17,7 @@ import (
 // Host implements auth.Host. Each keeper that uses it counts as a node.
 type Host struct {
 	*kvfake.Store
+	hadAuth atomic.Bool
 
 	mu     sync.Mutex
 	shards []kv.TenantShard
@@ -83,6 +85,15 @@ func (*Host) RefreshMap(context.Context) error { return nil }
 
 // Support implements auth.Host.
 func (*Host) Support() feature.Support { return feature.All(feature.Current) }
+
+// HadAuth implements auth.Host.
+func (h *Host) HadAuth() bool { return h.hadAuth.Load() }
+
+// NoteAuth implements auth.Host.
+func (h *Host) NoteAuth(enabled bool) error {
+	h.hadAuth.Store(enabled)
+	return nil
+}
 
 // Answer implements meter.Cluster.
 func (h *Host) Answer(topic string, f func([]byte) []byte) {

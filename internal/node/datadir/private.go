@@ -53,7 +53,7 @@ func (d *Dir) isShared() bool {
 
 func isForeign(name string) bool {
 	own := []string{
-		DescriptionFile, FoundersFile, LockFile, DivergedFile, LogDir, EngineDir,
+		DescriptionFile, FoundersFile, LockFile, DivergedFile, AuthFile, LogDir, EngineDir,
 		"auto-tls.crt", "auto-tls.key", "fixtures",
 	}
 	return !isOfTakeover(name) && !slices.Contains(own, strings.TrimSuffix(name, unfinished))

@@ -25,7 +25,7 @@ const (
 // nodeParts are the files of a node.
 var nodeParts = []string{
 	datadir.LogDir, datadir.EngineDir, datadir.DivergedFile, datadir.ForcedFile,
-	datadir.FoundersFile, datadir.DescriptionFile,
+	datadir.AuthFile, datadir.FoundersFile, datadir.DescriptionFile,
 }
 
 const fenceText = `Miruvor uses this directory. This file keeps etcd from starting in it, with old
