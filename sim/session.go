@@ -25,7 +25,7 @@ type session struct {
 func (c *tenant) checkSessions() {
 	leader := c.nodes[c.leader(kv.SystemShard).Leader()]
 	other := c.nodes[c.order[(slices.Index(c.order, leader.id)+1)%len(c.order)]]
-	key := c.keys.perShard[0][0]
+	key := c.keys.taskKeys("lock", 1)[0] // writes of unknown outcome may still hit the others
 	holder, next := c.openSession(other), c.openSession(other)
 	holder.do(func() *Op {
 		return single(kv.Op{Put: &kv.PutRequest{Key: key, Lease: holder.lease}})
