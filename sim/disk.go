@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
@@ -63,7 +65,12 @@ func (d *disk) install(group []job) {
 		d.append(group)
 		return
 	}
-	if err := in.Commit(); err != nil {
+	switch err := in.Commit(); {
+	case errors.Is(err, kv.ErrConflict) && d.node.mayEnd():
+		// Two workers have taken snapshots with the same keys. A real node stops, and is restarted.
+		d.node.c.faults.crashFor(d.node)
+		return
+	case err != nil:
 		d.node.c.failf("%v: install a snapshot: %v", d.node.id, err)
 	}
 	d.stage = installed
