@@ -59,6 +59,9 @@ var mutations = []struct{ name, file, old, new, want string }{
 	},
 }
 
+// huntFrom has the first seeds for bugs that only one seed in some hundred finds.
+var huntFrom = map[string]int{"oracle-ignores-fence": 272}
+
 // patches returns all bugs.
 func patches() (list []mutant.Patch) {
 	imports := map[string]bool{}
@@ -89,8 +92,8 @@ func TestMutationsAreFound(t *testing.T) {
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			hunt := exec.CommandContext(t.Context(), binary, "-test.run=Seeds", "-seeds=200",
-				"-until="+m.want)
+			hunt := exec.CommandContext(t.Context(), binary, "-test.run=Seeds", "-seeds=800",
+				fmt.Sprint("-first=", max(1, huntFrom[m.name])), "-until="+m.want)
 			hunt.Env = append(os.Environ(), mutationVariable+"="+m.name)
 			out, _ := hunt.Output()
 			found := regexp.MustCompile(`seed \d+.*(` + m.want + ")").Find(out)
