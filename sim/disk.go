@@ -1,12 +1,10 @@
 package sim
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
@@ -65,12 +63,7 @@ func (d *disk) install(group []job) {
 		d.append(group)
 		return
 	}
-	switch err := in.Commit(); {
-	case errors.Is(err, kv.ErrConflict) && d.node.mayEnd():
-		// Two workers have taken snapshots with the same keys. A real node stops, and is restarted.
-		d.node.c.faults.crashFor(d.node)
-		return
-	case err != nil:
+	if err := in.Commit(); err != nil {
 		d.node.c.failf("%v: install a snapshot: %v", d.node.id, err)
 	}
 	d.stage = installed

@@ -225,15 +225,15 @@ func (n *node) work(restarted bool) {
 		return
 	}
 	n.state = up
-	shape := n.c.cfg.Shape
+	shape, claims := n.c.cfg.Shape, &worker.Claims{}
 	n.threads, n.shards = nil, placement.NewSource(cmp.Or(n.kept, n.storedMap()))
 	for i := range shape.Workers {
 		w, err := worker.Open(worker.Config{
 			Slot: worker.Slot{Index: i, Count: shape.Workers}, Node: n.id,
 			Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Log: n.log,
 			Map: n.shards.Map(), Timing: n.c.timing(n.timers), Bounds: n.c.bounds(),
-			Restarted: restarted,
-			ReadMode:  n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
+			Restarted: restarted, Claims: claims,
+			ReadMode: n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
 			OracleWindow: n.c.cfg.Sizes.oracleWindow(),
 			Thresholds: worker.Thresholds{
 				RoundWrites: n.c.cfg.Sizes.Round, BundleShards: n.c.cfg.Sizes.Bundle,

@@ -113,11 +113,11 @@ func (n *Node) startThreads() error {
 	}
 	identity := n.membership.identity()
 	count := cmp.Or(n.cfg.Workers, workerCount())
-	list := make([]*thread, count)
+	list, claims := make([]*thread, count), &worker.Claims{}
 	for i := range list {
 		t, cfg := newThread(n, i), n.workerConfig(i, count, identity)
 		cfg.Engine = timedEngine{cfg.Engine, t.prefetcher}
-		cfg.Clock = &t.stopwatch
+		cfg.Clock, cfg.Claims = &t.stopwatch, claims
 		w, err := worker.Open(cfg, n.cfg.hooks.clock())
 		if err != nil {
 			return err

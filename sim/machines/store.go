@@ -35,6 +35,7 @@ func (p *process) openStore() {
 		Slot: worker.Slot{Count: 1}, Node: id.Node, Incarnation: id.ReplicaIncarnation(),
 		Engine: p.disk.engine, Log: log, Map: p.shards, Timing: replica.DefaultTiming(),
 		Bounds: replica.DefaultBounds(), Restarted: p.restarted, Logger: discard,
+		Claims: &worker.Claims{},
 	}, p.clock())
 	p.must(err)
 	w.Replicas().SetFounders(p.shards.System.Nodes, id.FoundingLevel())

@@ -82,7 +82,7 @@ func (s *scene) open(m placement.Map) {
 	var err error
 	s.worker, err = Open(Config{
 		Slot: Slot{Index: 0, Count: 1}, Node: s.node, Engine: s.engine, Log: s.log, Map: &m,
-		Timing: replica.DefaultTiming(), Bounds: replica.DefaultBounds(),
+		Timing: replica.DefaultTiming(), Bounds: replica.DefaultBounds(), Claims: &Claims{},
 		AutoCompaction: s.auto, Clock: s.clock, Logger: slog.New(slog.DiscardHandler),
 	}, s.now)
 	s.must(err)

@@ -102,8 +102,7 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 			uint32(h.Shard), uint64(to)))
 	}
 	if other, err := replica.Overlapping(s.cfg.Engine, &desc); other != 0 || err != nil {
-		return cmp.Or(err, kv.Because(kv.ErrConflict, "shard %d has some of the keys of %d here",
-			uint32(other), uint32(h.Shard)))
+		return cmp.Or(err, errOverlap(other, h.Shard))
 	}
 	self, ok := desc.On(s.cfg.Node)
 	if !ok || self.Incarnation != s.cfg.Incarnation || self.ID != to {
@@ -117,50 +116,35 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 func (s *Snapshots) Restore(
 	now wire.Instant, h *wire.SnapshotHeader, spans []engine.Span, in engine.Ingest,
 ) error {
-	if err := s.Offer(now, h); err != nil {
-		return joinAbort(err, in)
-	}
-	current, err := SnapshotSpans(s.cfg.Engine, h)
-	if err == nil && !slices.EqualFunc(spans, current, sameSpan) {
-		err = kv.Because(kv.ErrConflict, "shard %d was split here meanwhile", uint32(h.Shard))
-	}
+	desc, err := placement.DecodeDescriptor(h.Descriptor)
 	if err != nil {
 		return joinAbort(err, in)
 	}
-	r, err := s.receiver(h)
+	// The claim comes before Offer looks at the engine: another worker's snapshot is in either.
+	claimed, err := s.cfg.Claims.take(s.cfg.Engine, desc, in)
 	if err != nil {
 		return joinAbort(err, in)
 	}
-	r.Snapshots().Install(now, h, &lastLook{in, s.cfg.Engine, h})
+	r, err := s.receiver(now, h, desc, spans)
+	if err != nil {
+		return joinAbort(err, claimed)
+	}
+	r.Snapshots().Install(now, h, claimed)
 	return nil
 }
 
-// lastLook is a snapshot that checks for overlapping shards once more when it is
-// installed: another worker may have installed one since Restore. Then the node must
-// stop, and the engine is unchanged.
-type lastLook struct {
-	engine.Ingest
-	engine engine.Engine
-	head   *wire.SnapshotHeader
-}
-
-func (l *lastLook) Commit() error {
-	desc, err := placement.DecodeDescriptor(l.head.Descriptor)
-	if err != nil {
-		return err
-	}
-	if other, err := replica.Overlapping(l.engine, &desc); other != 0 || err != nil {
-		return cmp.Or(err, fmt.Errorf("%w: snapshots of the shards %v and %v have the same keys",
-			kv.ErrConflict, other, desc.Shard))
-	}
-	return l.Ingest.Commit()
-}
-
-// receiver returns the replica that installs a snapshot.
-func (s *Snapshots) receiver(h *wire.SnapshotHeader) (*replica.Replica, error) {
-	desc, err := placement.DecodeDescriptor(h.Descriptor)
-	if err != nil {
+// receiver returns the replica that installs a snapshot, if that is still needed.
+func (s *Snapshots) receiver(
+	now wire.Instant, h *wire.SnapshotHeader, desc placement.Descriptor, spans []engine.Span,
+) (*replica.Replica, error) {
+	if err := s.Offer(now, h); err != nil {
 		return nil, err
+	}
+	switch current, err := replica.SnapshotSpans(s.cfg.Engine, &desc); {
+	case err != nil:
+		return nil, err
+	case !slices.EqualFunc(spans, current, sameSpan):
+		return nil, kv.Because(kv.ErrConflict, "shard %d was split here meanwhile", uint32(h.Shard))
 	}
 	if r, ok := s.replicas.touch(h.Shard); ok {
 		return r, r.NoteMissed(&desc)
