@@ -152,9 +152,9 @@ func TestOverload(t *testing.T) {
 		if len(f.failed) > 0 {
 			t.Errorf("%d failed: %v", len(f.failed), f.failed[0])
 		}
-		// A burst gets more, until it is known how long that takes.
+		const burst = 5000 * time.Second / capacity // the first puts are all admitted
 		median := f.served[len(f.served)/2]
-		if median > 1200*time.Millisecond || last(f.served) > 1500*time.Millisecond {
+		if median > 1200*time.Millisecond || last(f.served) > burst {
 			t.Errorf("puts took %v, up to %v", median, last(f.served))
 		}
 		if last(f.refused) > time.Millisecond {

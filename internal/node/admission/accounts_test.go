@@ -61,7 +61,7 @@ func TestRates(t *testing.T) {
 
 func TestFullPortAdmitsOthersUpToTheirPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for bytes, limit := range map[int]int{0: 4096, 1 << 20: 32} {
+		for bytes, limit := range map[int]int{0: 5000, 1 << 20: 32} {
 			a, b := newTestAccounts(kv.Share{Weight: 3}, kv.Share{})
 			p := NewPort(WriteBytes, time.Second, time.Now)
 			fill := func(a *Account) (n int) {

@@ -13,6 +13,8 @@ type Bounds struct {
 	// Default is the limit at the start and after a time of little load, Max the
 	// highest.
 	Default, Max int64
+	// Bursts keeps the limit from falling while all requests fit and succeed, however slowly.
+	Bursts bool
 }
 
 const (
@@ -40,10 +42,10 @@ type Limiter struct {
 	// which maintains both fields.
 	overtaken  atomic.Int64
 	overloaded atomic.Bool
-	// done and refused are counted in this window, refusedTotal since the start.
-	done, refused, refusedTotal atomic.Int64
-	events                      atomic.Uint32
-	queue                       queue
+	// done, failed and refused are counted in this window, refusedTotal since the start.
+	done, failed, refused, refusedTotal atomic.Int64
+	events                              atomic.Uint32
+	queue                               queue
 	// holders is maintained by a Port.
 	holders holdings
 
@@ -103,6 +105,8 @@ func (l *Limiter) Release(n int64, served bool) {
 		if l.queue.stalls.Load() != 0 {
 			l.queue.stalls.Store(0)
 		}
+	} else {
+		l.failed.Add(n)
 	}
 	l.event()
 	l.queue.wake()
@@ -122,7 +126,7 @@ func (l *Limiter) event() {
 
 // endWindow updates the limit from the throughput of the window that just ended.
 func (l *Limiter) endWindow(elapsed time.Duration) {
-	done, refused := l.done.Swap(0), l.refused.Swap(0)
+	done, failed, refused := l.done.Swap(0), l.failed.Swap(0), l.refused.Swap(0)
 	limit, inFlight := l.limit.Load(), l.inFlight.Load()-l.exempt()
 	if refused == 0 && inFlight <= limit/2 {
 		l.stalledFor = 0
@@ -138,6 +142,9 @@ func (l *Limiter) endWindow(elapsed time.Duration) {
 	case done > 0:
 		// Little's law: concurrency = throughput × latency.
 		goal := int64(float64(done) * float64(l.target) / float64(elapsed))
+		if l.bounds.Bursts && refused == 0 && failed == 0 {
+			goal = max(goal, limit)
+		}
 		goal = min(max(goal, l.bounds.Min), l.bounds.Max)
 		l.limit.Store(stepToward(limit, goal, elapsed, smoothing))
 	}

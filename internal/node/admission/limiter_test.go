@@ -80,7 +80,7 @@ func TestOverload(t *testing.T) {
 			if w.refused > 0 {
 				t.Errorf("%g/s: half of it, and %d are refused", capacity, w.refused)
 			}
-			w.run(10*capacity, 5*time.Second) // the limit adapts
+			w.run(10*capacity, 6*time.Second) // the limit adapts, and the first burst ends
 			if most := 5 * time.Second; w.worst > most {
 				t.Errorf("%g/s: takes %v at first, more than %v", capacity, w.worst, most)
 			}
@@ -105,6 +105,31 @@ func TestOverload(t *testing.T) {
 					capacity, w.refused, w.worst)
 			}
 		}
+	}
+}
+
+// TestBurst: a slow server takes as many requests at once as etcd does, again and again.
+func TestBurst(t *testing.T) {
+	w := newWorld(1500, time.Millisecond)
+	for range 3 {
+		if w.run(6400, time.Second); w.refused > 0 || len(w.queue) < 4900 {
+			t.Fatalf("%d are refused, %d wait", w.refused, len(w.queue))
+		}
+		w.run(0, 4*time.Second)
+	}
+}
+
+// TestLateRequestsLowerTheLimit: their clients give up before the limit is reached.
+func TestLateRequestsLowerTheLimit(t *testing.T) {
+	w := newWorld(500, time.Millisecond)
+	for range 500 {
+		if w.run(2000, 10*time.Millisecond); len(w.queue) > 3000 {
+			w.l.Release(int64(len(w.queue)-3000), false)
+			w.queue = w.queue[:3000]
+		}
+	}
+	if limit := w.l.Stats().Limit; limit != RequestBounds.Min {
+		t.Errorf("the limit is %d", limit)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // RequestBounds bounds the number of requests in flight. Up to Min clients with one
-// request outstanding each never hit this limit.
-var RequestBounds = Bounds{Min: 1024, Stalled: 64, Default: 4096, Max: 8192}
+// request outstanding each never hit this limit. Default is the backlog that etcd accepts.
+var RequestBounds = Bounds{Min: 1024, Stalled: 64, Default: 5000, Max: 8192, Bursts: true}
 
 // WriteBytes bounds the bytes of write requests, and ReadBytes those of read responses.
 // They dominate memory use and, on a slow disk, latency.
