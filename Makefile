@@ -1,4 +1,4 @@
-# The verbs of this repository. CI (.ci/run) runs test, test-long, check and sim.
+# The verbs of this repository. CI (.ci/run) runs the commands of test-long, check and sim.
 .DEFAULT_GOAL := help
 .PHONY: help build test test-long check sim fuzz bench release fmt
 

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	}
 	keys := os.Getenv(loadVariable)
 	if os.Getenv(processVariable) == "" && keys == "" {
-		os.Exit(runTests(m))
+		os.Exit(m.Run())
 	}
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
@@ -38,14 +38,4 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	os.Exit(cli.MainWith(failingDisk()))
-}
-
-func runTests(m *testing.M) int {
-	var err error
-	if releases, err = os.MkdirTemp("", "releases"); err != nil {
-		fmt.Println(err)
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(releases) }()
-	return m.Run()
 }

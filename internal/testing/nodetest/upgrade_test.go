@@ -15,19 +15,11 @@ import (
 var upgradeFrom = flag.String("upgrade-from", "",
 	"the commit from which the tests of upgrades begin, such as 26596b8")
 
-// releases is the folder in which buildRelease keeps its programs until all tests have ended.
-var releases string
-
-// buildRelease builds the program of a commit of this repository.
+// buildRelease builds the program of a commit of this repository, and keeps it in the user's cache.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
 	if commit == "" {
 		t.Skip("compiles an earlier release, so it needs -upgrade-from")
-	}
-	dir := filepath.Join(releases, commit)
-	program := filepath.Join(dir, "miruvor")
-	if _, err := os.Stat(program); err == nil {
-		return program
 	}
 	run := func(dir string, input []byte, args ...string) []byte {
 		var problems bytes.Buffer
@@ -39,9 +31,21 @@ func buildRelease(t *testing.T, commit string) string {
 		}
 		return out
 	}
-	source := run("../../..", nil, "git", "archive", "--prefix", commit+"/", commit)
-	run(releases, source, "tar", "-x")
-	run(dir, nil, "go", "build", "-buildvcs=false", "-o", "miruvor", ".")
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = t.TempDir()
+	}
+	hash := string(bytes.TrimSpace(run(".", nil, "git", "rev-parse", commit+"^{commit}")))
+	program := filepath.Join(cache, "miruvor-releases", hash, "miruvor")
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
+	source, built := t.TempDir(), fmt.Sprint(program, ".", os.Getpid())
+	run(source, run("../../..", nil, "git", "archive", hash), "tar", "-x")
+	run(source, nil, "go", "build", "-buildvcs=false", "-o", built, ".")
+	if err := os.Rename(built, program); err != nil {
+		t.Fatal(err)
+	}
 	return program
 }
 
