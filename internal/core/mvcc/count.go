@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -129,7 +130,7 @@ func (l *layers) countBlock(
 			}
 			start, live = bytes.Clone(v.key), 0
 		}
-		if seen++; !v.Tombstone {
+		if seen += cost.Scan(len(v.key)); !v.Tombstone {
 			live++
 		}
 	}

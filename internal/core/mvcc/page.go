@@ -154,7 +154,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			return seen, p.err
 		}
 		l.counting = p.onlyCounts()
-		if seen += cost.Scan(len(v.Value)); seen >= keysMax {
+		if seen += cost.Scan(len(v.Value)) + len(v.key)/cost.KeyBytes; seen >= keysMax {
 			p.putBack(r, v.key)
 			return seen, nil
 		}

@@ -2,10 +2,12 @@ package mvcc
 
 import (
 	"bytes"
+	"errors"
 	"reflect"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -78,6 +80,25 @@ func TestPageReadsOnlyItsKeys(t *testing.T) {
 			t.Errorf("reverse %v: %d values are read for a page of %d out of %d: %v",
 				req.Reverse, *r.values, len(page.KVs), page.Count, err)
 		}
+	}
+}
+
+// A few long keys fill a time slice, whether they are listed or counted.
+func TestLongKeysEndASlice(t *testing.T) {
+	e := memory.New()
+	for i := range byte(10) {
+		key := bytes.Repeat([]byte{'a' + i}, cost.SliceBytes/4)
+		putVersions(t, e, key, 1, keyspace.AppendVersion(nil, keyspace.Version{Tombstone: true}))
+	}
+	v := View{Reader: e, At: 2, Current: 2, Progress: &Progress{}}
+	v.Progress.NextPart(cost.Slice)
+	if _, err := v.Range(kv.RangeRequest{KeysOnly: true}); !errors.Is(err, ErrUnfinished) {
+		t.Errorf("the list ends with %v", err)
+	}
+	counts := rangestat.New(rangestat.Bounds{BlockKeys: 100}, kv.Range{}, 2)
+	_, err := countBlocks(e, counts, newest, cost.Slice)
+	if _, more := counts.Uncut(); err != nil || !more {
+		t.Errorf("the count ends with %v", err)
 	}
 }
 
