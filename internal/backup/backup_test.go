@@ -465,10 +465,10 @@ func TestDamageIsRefused(t *testing.T) {
 // The largest key and value fit into a block, whatever records are before them.
 func TestTheLargestRecords(t *testing.T) {
 	limits := kv.DefaultLimits
-	limits.RequestBytesMax = 16 << 20
+	limits.RequestBytesMax = 17 << 20
 	store := kvfake.New(kvfake.WithLimits(limits))
 	put(t, store, "a", strings.Repeat("x", 1<<20-100), 0)
-	put(t, store, strings.Repeat("k", 64<<10), strings.Repeat("y", 15<<20), 0)
+	put(t, store, strings.Repeat("k", 2<<20), strings.Repeat("y", 15<<20), 0)
 	file, _ := write(t, store, backup.Options{})
 	if _, err := backup.Read("f", bytes.NewReader(file), backup.Sink{}); err != nil {
 		t.Error(err)

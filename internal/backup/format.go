@@ -41,7 +41,7 @@ const (
 	// usersBytesMax is the largest size of a cluster's users and roles.
 	usersBytesMax = kv.RecordBytesMax
 	// keyBytesMax and valueBytesMax are at least the limits of any node.
-	keyBytesMax   = 1 << 20
+	keyBytesMax   = 2 << 20
 	valueBytesMax = kv.ValueBytesMax
 	// recordOverhead is more than the size of a record's numbers.
 	recordOverhead = 64

@@ -19,9 +19,13 @@ type Limits struct {
 	OpsMax int
 }
 
-// DefaultLimits are etcd's.
+// ShortKeyBytes is the longest key that can begin a shard, that is sure to fit into a URL, and that
+// releases before 0.4.0 serve.
+const ShortKeyBytes = 64 << 10
+
+// DefaultLimits are etcd's. There only the size of a gRPC message limits a key.
 var DefaultLimits = Limits{
-	KeyBytesMax:     64 << 10,
+	KeyBytesMax:     2 << 20,
 	RequestBytesMax: 1536 << 10,
 	OpsMax:          128,
 }
@@ -79,11 +83,35 @@ func (l Limits) CheckTxn(req *TxnRequest) error {
 	if err := l.checkTxn(req, l.OpsMax, 1); err != nil {
 		return err
 	}
-	if size := req.Size(); size > l.RequestBytesMax {
+	if size := req.Size(); size > l.RequestBytesMax && size > l.RequestBytesMax+l.allowance(req) {
 		return fmt.Errorf("%w: keys and values are %d bytes, the limit is %d",
 			ErrTooLarge, size, l.RequestBytesMax)
 	}
 	return req.CheckDuplicates()
+}
+
+// allowance returns by how much req may exceed RequestBytesMax, so that any key that can be put can
+// be deleted, and can begin a page. Clients don't send the end of a range of one key.
+func (l Limits) allowance(req *TxnRequest) (size int) {
+	if req.eachOp(func(op *Op) bool { return op.Put == nil && op.Delete == nil }) {
+		size = l.KeyBytesMax
+	}
+	for op := range req.Ops() {
+		switch {
+		case op.Range != nil && op.Range.IsPoint():
+			size += len(op.Range.End)
+		case op.Delete != nil && op.Delete.IsPoint():
+			size += len(op.Delete.End)
+		}
+	}
+	return size
+}
+
+// PutsLongKey reports whether req may put a key of over ShortKeyBytes.
+func (req *TxnRequest) PutsLongKey() bool {
+	return !req.eachOp(func(op *Op) bool {
+		return op.Put == nil || len(op.Put.Key) <= ShortKeyBytes
+	})
 }
 
 // ShortRequestBytes is the size up to which admission control exempts a request from its

@@ -35,7 +35,8 @@ func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardChang
 }
 
 func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
-	if err := a.cfg.Limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
+	limits := kv.Limits{KeyBytesMax: kv.ShortKeyBytes}
+	if err := limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
 		return kv.ShardChange{}, err
 	}
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none

@@ -7,12 +7,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 func TestReplayBarsDowngrade(t *testing.T) {
 	t.Parallel()
 	for f, w := range map[feature.Feature]mvcc.Write{
 		feature.KeysChangedTwice: {Key: []byte("a"), Create: 3, Version: 1, Undoes: true},
+		feature.LongKeys:         {Key: make([]byte, kv.ShortKeyBytes+1), Create: 3, Version: 1},
 	} {
 		c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 		c.awaitAll()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
@@ -29,5 +30,28 @@ func TestTransactionDeletesMoreThanItCanList(t *testing.T) {
 	}
 	if n.shards.Map().Format() < feature.LargeTxnDeletes.Format() {
 		t.Error("the downgrade is not barred")
+	}
+}
+
+func TestLongKeyBarsDowngrade(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
+	c.awaitAll()
+	for _, size := range []int{kv.ShortKeyBytes, kv.ShortKeyBytes + 1} {
+		c.put(0, string(make([]byte, size)), "")
+		barred := c.nodes[0].shards.Map().Format() >= feature.LongKeys.Format()
+		if barred != (size > kv.ShortKeyBytes) {
+			t.Errorf("after a key of %d bytes, barred is %v", size, barred)
+		}
+	}
+}
+
+func TestTenantRefusesLongKey(t *testing.T) {
+	t.Parallel()
+	n := newTenantCluster(t, 1, DurabilityMemory).nodes[0]
+	put := kv.PutRequest{Key: make([]byte, kv.ShortKeyBytes+1)}
+	_, err := kv.Put(t.Context(), tenantOn(t, n, addTenant(t, n, 0)), put)
+	if !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("the put gives %v", err)
 	}
 }

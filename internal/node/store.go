@@ -92,10 +92,8 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.cfg.Limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if req.MayChangeKeyTwice() {
-		if err := s.use(ctx, feature.KeysChangedTwice); err != nil {
-			return kv.TxnResponse{}, err
-		}
+	if err := s.useFeaturesOf(ctx, &req); err != nil {
+		return kv.TxnResponse{}, err
 	}
 	if err := s.space.checkRoom(); err != nil && req.Puts() {
 		return kv.TxnResponse{}, err
@@ -115,6 +113,22 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	}
 	s.noteWriteOf(r.Txn)
 	return *r.Txn, nil
+}
+
+// useFeaturesOf prepares the cluster for what a transaction may store.
+func (s *store) useFeaturesOf(ctx context.Context, req *kv.TxnRequest) error {
+	if req.PutsLongKey() {
+		if s.tenant.IsTenant() { // such keys slow down the engine that its neighbors share
+			return kv.Invalid("a key is too long: a tenant's limit is %d bytes", kv.ShortKeyBytes)
+		}
+		if err := s.use(ctx, feature.LongKeys); err != nil {
+			return err
+		}
+	}
+	if req.MayChangeKeyTwice() {
+		return s.use(ctx, feature.KeysChangedTwice)
+	}
+	return nil
 }
 
 // canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get

@@ -256,7 +256,7 @@ func TestServerBounds(t *testing.T) {
 	if server.IdleTimeout <= time.Hour || server.IdleTimeout > 2*time.Hour {
 		t.Errorf("a connection may be idle for %v", server.IdleTimeout)
 	}
-	if least := 2 * 3 * kv.DefaultLimits.KeyBytesMax; server.MaxHeaderBytes < least {
+	if least := 2 * 3 * kv.ShortKeyBytes; server.MaxHeaderBytes < least {
 		t.Errorf("a header may have %d bytes, two keys need %d", server.MaxHeaderBytes, least)
 	}
 }

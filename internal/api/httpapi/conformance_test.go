@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
@@ -99,4 +100,25 @@ func serveWith(
 	}
 	t.Cleanup(client.Close)
 	return client
+}
+
+// TestKeysBeyondURLs: the client lists and deletes keys that fit into no path and no cursor.
+func TestKeysBeyondURLs(t *testing.T) {
+	store := kvfake.New()
+	client := serveWith(t, store, httpapi.Options{})
+	key := func(i int) []byte { return make([]byte, kv.DefaultLimits.RequestBytesMax-3+i) }
+	const keys = 4 // more than a page
+	for i := range keys {
+		if _, err := kv.Put(t.Context(), store, kv.PutRequest{Key: key(i)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all, err := client.Range(t.Context(), kv.RangeRequest{})
+	if err != nil || len(all.KVs) != keys || !bytes.Equal(all.KVs[keys-1].Key, key(keys-1)) {
+		t.Fatalf("%d keys, %v", len(all.KVs), err)
+	}
+	resp, err := kv.Delete(t.Context(), client, kv.DeleteRequest{Range: kv.PointRange(key(0))})
+	if err != nil || !resp.Wrote() {
+		t.Errorf("%+v, %v", resp, err)
+	}
 }

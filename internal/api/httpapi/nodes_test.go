@@ -118,7 +118,7 @@ func TestLongestKeyMayBeABorder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := strings.Repeat("<", kv.DefaultLimits.KeyBytesMax)
+	key := strings.Repeat("<", kv.ShortKeyBytes)
 	if change, err := client.SplitShard(t.Context(), []byte(key)); err != nil || change.Shard != 2 {
 		t.Errorf("%+v, %v", change, err)
 	}

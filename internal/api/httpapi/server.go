@@ -16,7 +16,7 @@ const (
 	// idleTimeout is longer than the timeouts of all common load balancers, an hour for
 	// Envoy: if they close connections first, no request is sent into a closed one.
 	idleTimeout = time.Hour + time.Minute
-	// headerBytesMax leaves room for a path or a query with the longest keys, which
+	// headerBytesMax leaves room for a path or a query with keys of kv.ShortKeyBytes, which
 	// percent-encoding triples, and of which a range has two.
 	headerBytesMax = 512 << 10
 )

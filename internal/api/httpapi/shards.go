@@ -25,7 +25,7 @@ func (a *clusterAPI) mergeShard(w http.ResponseWriter, r *http.Request) error {
 
 // borderBodyBytesMax has room for the longest key, with each byte escaped. Automatic splits may
 // choose any key.
-var borderBodyBytesMax = bodyBytesMax + 6*kv.DefaultLimits.KeyBytesMax
+var borderBodyBytesMax = bodyBytesMax + 6*kv.ShortKeyBytes
 
 // changeShard splits or merges at a key, and answers with the shard that then has the
 // key.

@@ -9,7 +9,7 @@ import (
 
 // txnBytesPerByte is how much larger a transaction may be in JSON: base64 turns 3 bytes
 // into 4, escapes 1 into 6, and there are field names.
-const txnBytesPerByte = 4
+const txnBytesPerByte = 7
 
 // txn handles POST /v1/txn.
 func (a *api) txn(w http.ResponseWriter, r *http.Request) error {

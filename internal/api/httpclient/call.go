@@ -27,6 +27,11 @@ import (
 // replyBytesMax limits the size of a response.
 const replyBytesMax = 1 << 30
 
+// urlBytesMax is what a node takes. It may close the connection before a longer URL is sent.
+const urlBytesMax = 512 << 10
+
+var errLongURL = kv.Invalid("the keys are too long for the header of a request")
+
 // call is a request that is not bound to an endpoint yet.
 type call struct {
 	method string
@@ -178,6 +183,9 @@ func (c *Client) newRequest(
 	if len(call.query) > 0 {
 		target += "?" + call.query.Encode()
 	}
+	if len(target) > urlBytesMax {
+		return nil, errLongURL
+	}
 	req, err := http.NewRequestWithContext(ctx, call.method, target, bytes.NewReader(call.body))
 	if err != nil {
 		return nil, fmt.Errorf("request to %s: %w", to.Host, err)
@@ -279,7 +287,7 @@ func (r *reply) foreignError(call *call) error {
 		r.status == http.StatusBadRequest && len(r.body) > 0:
 		return &tryNextError{fmt.Errorf("%s: %s", r.endpoint.Host, firstLine(r.body))}
 	case r.status == http.StatusRequestHeaderFieldsTooLarge:
-		return kv.Invalid("the keys are too long for the header of a request")
+		return errLongURL
 	case call.writes && r.status >= http.StatusInternalServerError:
 		return fmt.Errorf("%w: %w", kv.ErrUncertain, err)
 	case r.status >= http.StatusInternalServerError:

@@ -2,6 +2,7 @@ package httpclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -19,6 +20,9 @@ const (
 	pageKeysMax = 10_000
 	scanKeys    = 1000
 )
+
+// txnPageBytes is the size of a page that is read by a transaction.
+const txnPageBytes = 2 << 20
 
 // Range implements kv.Store. A range that is longer than a page of the API
 // takes several requests, all at the revision of the first.
@@ -42,7 +46,7 @@ func (c *Client) Range(
 
 // isPlainRead reports whether req reads the value of one key.
 func isPlainRead(req *kv.RangeRequest) bool {
-	return kvjson.IsPoint(req.Range) && len(req.Start) <= kv.DefaultLimits.KeyBytesMax &&
+	return kvjson.IsPoint(req.Range) && len(req.Start) <= kv.ShortKeyBytes &&
 		!req.KeysOnly && !req.CountOnly && !req.WantCount &&
 		req.Limit >= 0 && req.BytesMax >= 0
 }
@@ -95,9 +99,16 @@ type pages struct {
 	// bytes is the size of all keys and values.
 	bytes  int
 	cursor string
+	// at is the revision of all pages, once the first has come.
+	at kv.Revision
+	// byTxn means that the last page came from a transaction, and so without a cursor.
+	byTxn bool
 }
 
 func (p *pages) first(ctx context.Context) error {
+	if !fitsURL(p.req.Range) {
+		return p.fetchByTxn(ctx, p.req.Range)
+	}
 	query := readOptions(p.req)
 	keys := kvjson.Bounds(p.req.Range)
 	if len(keys.Start) > 0 {
@@ -133,7 +144,7 @@ func (p *pages) limit() int {
 
 // wanted reports whether another page is needed.
 func (p *pages) wanted() bool {
-	return p.all.More && p.cursor != "" &&
+	return p.all.More && (p.cursor != "" || p.byTxn) &&
 		(p.req.Limit == 0 || len(p.all.KVs) < p.req.Limit) && !p.full()
 }
 
@@ -143,9 +154,44 @@ func (p *pages) full() bool {
 }
 
 func (p *pages) next(ctx context.Context) error {
+	if rest := p.rest(); p.byTxn || !fitsURL(rest) {
+		return p.fetchByTxn(ctx, rest)
+	}
 	return p.fetch(ctx, url.Values{
 		"cursor": {p.cursor}, "limit": {strconv.Itoa(p.limit())},
 	})
+}
+
+// rest returns the keys after those that were read.
+func (p *pages) rest() kv.Range {
+	rest := p.req.Range
+	switch n := len(p.all.KVs); {
+	case n == 0:
+	case p.req.Reverse:
+		rest.End = p.all.KVs[n-1].Key
+	default:
+		rest.Start = kv.PointRange(p.all.KVs[n-1].Key).End
+	}
+	return rest
+}
+
+func fitsURL(keys kv.Range) bool {
+	return max(len(keys.Start), len(keys.End)) <= kv.ShortKeyBytes+1
+}
+
+// fetchByTxn reads a page by a transaction, which has its keys in the body.
+func (p *pages) fetchByTxn(ctx context.Context, keys kv.Range) error {
+	req := *p.req
+	req.Range, req.Revision, req.Limit = keys, cmp.Or(p.at, req.Revision), p.limit()
+	req.BytesMax, req.Select = txnPageBytes, nil
+	resp, err := p.client.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Range: &req}}})
+	if err != nil {
+		return err
+	}
+	page := resp.Results[0].Range
+	p.cursor, p.byTxn = "", len(page.KVs) > 0
+	p.add(page, resp.Revision)
+	return nil
 }
 
 func (p *pages) fetch(ctx context.Context, query url.Values) error {
@@ -162,10 +208,17 @@ func (p *pages) fetch(ctx context.Context, query url.Values) error {
 	if err != nil {
 		return fmt.Errorf("answer of %s: %w", got.endpoint.Host, err)
 	}
-	if p.cursor == "" {
-		p.all.Revision, p.all.Count = got.revision(), page.Count
+	p.cursor = j.Cursor
+	p.add(&page, got.revision())
+	return nil
+}
+
+// add takes a page, and the revision of its response.
+func (p *pages) add(page *kv.RangeResponse, rev kv.Revision) {
+	if p.at == 0 {
+		p.at, p.all.Revision, p.all.Count = cmp.Or(p.req.Revision, rev), rev, page.Count
 	}
-	p.cursor, p.all.More = j.Cursor, page.More
+	p.all.More = page.More
 	for i, pair := range page.KVs {
 		if p.full() && i > 0 {
 			p.all.More = true
@@ -174,7 +227,6 @@ func (p *pages) fetch(ctx context.Context, query url.Values) error {
 		p.bytes += len(pair.Key) + len(pair.Value)
 		p.all.KVs = append(p.all.KVs, pair)
 	}
-	return nil
 }
 
 // Scan yields the keys of req one by one, any number of them, all at one revision, and

@@ -102,7 +102,7 @@ func isPlainDelete(op kv.Op) bool {
 
 // isRoutable reports whether key fits into a path.
 func isRoutable(key []byte) bool {
-	return len(key) > 0 && len(key) <= kv.DefaultLimits.KeyBytesMax
+	return len(key) > 0 && len(key) <= kv.ShortKeyBytes
 }
 
 func (c *Client) putKey(ctx context.Context, put *kv.PutRequest) (kv.TxnResponse, error) {

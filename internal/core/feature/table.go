@@ -46,6 +46,7 @@ const (
 	KeysChangedTwice
 	TokenNonces
 	LargeTxnDeletes
+	LongKeys
 
 	count
 )
@@ -135,5 +136,9 @@ var table = [count]row{
 	LargeTxnDeletes: {
 		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
 		barsDowngrade: true, format: 5,
+	},
+	LongKeys: {
+		name: "keys of over 64 KiB", level: Level040, needs: Members,
+		refusal: "a key can have over 64 KiB", barsDowngrade: true, format: 5,
 	},
 }

@@ -22,7 +22,8 @@ func Bytes(e engine.Engine, keys kv.Range) (int64, error) {
 
 // Middle returns the stored key that best halves the space of a range of keys; nil if one
 // part would have less than a quarter, as when one key takes most of it. It bisects the
-// range, with a few seeks and one measurement for each step, and may block on the disk.
+// range, with a few seeks and one measurement for each step, and may block on the disk. A key is
+// cut at kv.ShortKeyBytes, since every shard map will have it.
 func Middle(e engine.Engine, keys kv.Range) ([]byte, error) {
 	span := keyspace.VersionSpan(keys)
 	it, err := e.NewIter(span.Start, span.End)
@@ -60,7 +61,7 @@ func (b *bisection) middle() (middle []byte) {
 	next := b.key(b.it.SeekGE(keyspace.AfterVersions(keyspace.VersionPrefix(nil, low))))
 	least := max(total/smallestPart, 1)
 	for _, key := range [][]byte{low, next} {
-		if key == nil || bytes.Equal(key, first) {
+		if key = key[:min(len(key), kv.ShortKeyBytes)]; bytes.Compare(key, first) <= 0 {
 			continue
 		}
 		if part := b.below(key); min(part, total-part) >= least {

@@ -188,3 +188,13 @@ func TestSizesOfUnlikeNeighbors(t *testing.T) {
 		}
 	}
 }
+
+func TestMiddleOfLongKeysIsShort(t *testing.T) {
+	e := memory.New()
+	for _, letter := range []byte("ab") {
+		putVersions(t, e, append([]byte{letter}, make([]byte, kv.ShortKeyBytes)...), 1, nil)
+	}
+	if at, err := Middle(e, kv.Range{}); err != nil || len(at) != kv.ShortKeyBytes || at[0] != 'b' {
+		t.Errorf("%.10q with %d bytes, %v", at, len(at), err)
+	}
+}

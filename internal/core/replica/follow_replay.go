@@ -50,6 +50,9 @@ func FeaturesOf(changes []byte) (needed []feature.Feature) {
 			if e.writes[i].Undoes {
 				needed = append(needed, feature.KeysChangedTwice)
 			}
+			if len(e.writes[i].Key) > kv.ShortKeyBytes {
+				needed = append(needed, feature.LongKeys)
+			}
 		}
 	}
 	return needed

@@ -101,9 +101,9 @@ func oddValues(c *testCase) {
 	}
 }
 
-// longKeys puts, reads and deletes the longest key.
+// longKeys puts, reads and deletes the longest key that all APIs can watch.
 func longKeys(c *testCase) {
-	long := longestKey()
+	long := longKey(kv.ShortKeyBytes)
 	c.mustWrite(putOf(long, []byte("v")))
 	got := c.mustRange(kv.RangeRequest{Range: kv.PointRange(long)})
 	if len(got.KVs) != 1 || !bytes.Equal(got.KVs[0].Key, long) {
@@ -119,7 +119,7 @@ func longKeys(c *testCase) {
 
 // tooLongKeys checks the limit for keys.
 func tooLongKeys(c *testCase) {
-	over := append(longestKey(), 'x')
+	over := longKey(kv.DefaultLimits.KeyBytesMax + 1)
 	_, err := c.store.Txn(c.ctx, putOf(over, nil))
 	c.mustFail(err, kv.ErrInvalid, "put a key over the bound")
 	_, err = c.store.Txn(c.ctx, deleteOf(kv.PointRange(over)))
@@ -132,8 +132,8 @@ func tooLongKeys(c *testCase) {
 	c.mustFail(err, kv.ErrInvalid, "watch a key over the bound")
 }
 
-func longestKey() []byte {
-	long := make([]byte, kv.DefaultLimits.KeyBytesMax)
+func longKey(size int) []byte {
+	long := make([]byte, size)
 	copy(long, Prefix)
 	for i := len(Prefix); i < len(long); i++ {
 		long[i] = byte(i * 7)

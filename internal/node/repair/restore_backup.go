@@ -128,6 +128,7 @@ func (r *restorer) progress(half, size int64) func(done int64) {
 // noteKey records the shard of a key that is attached to a lease.
 func (t *restoredTenant) noteKey(k *kv.KeyValue) error {
 	t.bytes += int64(len(k.Key) + len(k.Value))
+	t.noteLength(k.Key)
 	if k.Lease == 0 {
 		return nil
 	}
@@ -141,6 +142,13 @@ func (t *restoredTenant) noteKey(k *kv.KeyValue) error {
 		l.shards = append(l.shards, shard) // keys and shards are in the same order
 	}
 	return nil
+}
+
+// noteLength records the format that a key needs.
+func (t *restoredTenant) noteLength(key []byte) {
+	if len(key) > kv.ShortKeyBytes {
+		t.format = max(t.format, feature.LongKeys.Format())
+	}
 }
 
 // noteLease records a lease.

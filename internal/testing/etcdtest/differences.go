@@ -47,13 +47,6 @@ var Differences = []Difference{
 		Why:    "an unknown relation must not count as true",
 	},
 	{
-		Script:   "keys_long",
-		Requests: []string{"Txn success", "Range", "DeleteRange"},
-		Answer: "error InvalidArgument: " +
-			"range start is 1600000 bytes, the limit is 65537\n",
-		Why: "keys have a separate limit",
-	},
-	{
 		Why: "etcd 3.7 stops answering once a watch on the stream was canceled as compacted",
 	},
 	{
