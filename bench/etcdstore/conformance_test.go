@@ -8,7 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/bench/etcdstore"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 )
 
 // differences are the cases of the suite that etcd answers in another way,

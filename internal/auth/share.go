@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // Sharer is a node that divides its capacity among callers.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 var (

@@ -33,7 +33,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/suite"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // UndoRequest asks to restore those of Keys that Revision changed.

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 var errWrittenMeanwhile = errors.New("a key was written after it was listed")

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // UsageRequest asks for the Limit largest folders and keys, down to Depth levels below Prefix. A

@@ -16,7 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 

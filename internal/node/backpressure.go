@@ -3,8 +3,8 @@ package node
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 

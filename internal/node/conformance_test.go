@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 

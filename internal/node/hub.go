@@ -5,11 +5,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // hub runs a watch.Hub, which serves all watches of the node, on a goroutine of its

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 )
 
 // TestStanding: all nodes agree on who leads the system shard.

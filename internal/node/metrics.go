@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -15,7 +16,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // Metrics returns the node's metrics for Prometheus. Collecting asks the workers and the other

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 func TestCallersAtDifferentNodesTakeTurns(t *testing.T) {

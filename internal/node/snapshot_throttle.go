@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/pace"
 )
 
 // snapshotThrottle limits the rate of the snapshots that a node sends, and the share of the time

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 

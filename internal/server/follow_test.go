@@ -14,8 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/portmux"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // countedConnContext returns connContext for a port whose connections count for their callers.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // Only a linearizable list needs the current map.

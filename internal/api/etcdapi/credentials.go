@@ -7,9 +7,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // LinkAddress is the remote address of the JSON gateway's in-process connections. The

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // TestKeptAlive: a lease lives while it is renewed. When it expires, its keys are

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // limiters holds the limits on calls in flight. Reads and writes are limited separately,

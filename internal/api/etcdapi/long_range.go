@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // longRanges limits the memory for multi-page responses. etcd's API sends a range as one

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/node/admission"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // TestLongRangesWaitForMemory: two ranges of 10 pages don't fit at the same time. The

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // middleware wraps the handlers of all services that are registered with it. It counts

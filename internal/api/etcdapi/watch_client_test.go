@@ -13,7 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/gateway"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // wantsNDJSON reports whether the client names NDJSON in Accept, with at least the

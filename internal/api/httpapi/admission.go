@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // limiters holds the admission limits for reads and writes, which count from the request

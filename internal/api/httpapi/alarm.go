@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // listAlarms handles GET /v1/alarms.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/timeline"
 )

@@ -22,7 +22,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 func newBackups(t *testing.T, n online.Node, store kv.Store, users *auth.Keeper) *online.Service {

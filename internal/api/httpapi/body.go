@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // identityCoding is the name for no content coding.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // conditions are the conditions of RFC 9110, section 13, in the order of 13.2.2:

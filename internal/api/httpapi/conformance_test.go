@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 )
 
 // TestConformance checks that the API and the client together behave as kv.Store

@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/net/certs"
-	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // withCredentials returns a request whose context has its credentials: a user name and

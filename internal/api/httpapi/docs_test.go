@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // Reconnect delays for an EventSource, unless the problem specifies one.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // A key is set and read over HTTP.

@@ -6,8 +6,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // The bounds of a page of a folder.

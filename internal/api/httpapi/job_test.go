@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // heldVersions lists no versions until it gets a result.

@@ -4,8 +4,8 @@ import (
 	"math"
 	"net/http"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // The bounds of a JSON page.

@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 	"strconv"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // problemError is an error with its own problem document.

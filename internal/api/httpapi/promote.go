@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // Promoter promotes a cluster or a tenant that follows a source.

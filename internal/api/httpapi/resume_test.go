@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // fragile is a connection that breaks after a number of bytes.

@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // bumpRevision handles POST /v1/revision.

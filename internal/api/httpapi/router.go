@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // handler answers a request, or returns an error before it has written anything. The

@@ -23,12 +23,12 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/node/samples"
 	"github.com/miruvor/miruvor/internal/timeline"
 )

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // The limits of a stream: the size of a page, and the time that the client has to

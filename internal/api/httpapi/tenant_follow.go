@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // Followers has the tenants as followers and sources.

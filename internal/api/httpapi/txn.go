@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // txnBytesPerByte is how much larger a transaction may be in JSON: base64 turns 3 bytes

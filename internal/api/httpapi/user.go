@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 const (

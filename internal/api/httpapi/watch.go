@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // watchRoute is the path of new watches. Below it, a path that ends with progressSuffix

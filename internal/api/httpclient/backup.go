@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // ErrBrokenOff means that a node has sent only a part of a backup. Another attempt may succeed.

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // node is an endpoint that behaves in one way and counts requests.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // The largest page that a node sends.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 const tenantsPath = "/v1/tenants"

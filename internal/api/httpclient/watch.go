@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // progressPause is the time without events after which a node sends progress, so that a

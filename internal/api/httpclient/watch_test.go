@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // nodes answers every request in memory, and writes it down.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // Txn implements kv.Store. A lone put or delete goes to the key's own route,

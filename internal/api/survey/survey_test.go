@@ -10,7 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // TestOneHungNodeDelaysNothing asks two nodes, one of which accepts connections and

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // cutNode is one of two nodes with one store. Node 1 leads, unless it is cut off.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // answer is the status of a node, which leads the system shard or not.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/cli/bench"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // TestAnInterruptedBenchLeavesNothing: it deletes its own keys, and no others.

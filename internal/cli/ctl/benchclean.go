@@ -13,9 +13,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/bench"
+	"github.com/miruvor/miruvor/internal/cli/bulk"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/bulk"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 

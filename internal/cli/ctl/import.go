@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"

@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
-	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // differenceJSON is the JSON form of a key that an import would change.

@@ -3,9 +3,9 @@ package ctl
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // keyRange has the flags for a range of keys.

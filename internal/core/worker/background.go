@@ -3,9 +3,9 @@ package worker
 import (
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/pace"
 )
 
 // background runs the work of a worker's replicas that no request waits for: counting keys,

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // Answer is a node's status, or the error of the request for it.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
+	"github.com/miruvor/miruvor/internal/pace"
 )
 
 // Options tune an engine that keeps files. The zero value is good for a real node.

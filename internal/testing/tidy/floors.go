@@ -12,7 +12,7 @@ import (
 // room is entered here first.
 var floors = map[string]int{
 	"internal/kv":                0,  // vocabulary
-	"internal/core/pace":         0,  // how fast background work runs
+	"internal/pace":              0,  // how fast background work runs
 	"internal/core/wire":         0,  // what nodes say to each other
 	"internal/core/cost":         0,  // how long work takes
 	"internal/loadgen":           0,  // when the calls of a benchmark start
@@ -24,10 +24,10 @@ var floors = map[string]int{
 	"internal/testing/mutant":    10, // deliberate bugs that prove the tests
 	"internal/testing/suite":     0,  // quick and long tests
 	"internal/testing/tidy":      0,  // these rules
-	"internal/kv/kvfake":         1,  // kv.Store in memory, for tests
-	"internal/node/admission":    1,  // how much may be under way
+	"internal/kvfake":            1,  // kv.Store in memory, for tests
+	"internal/admission":         1,  // how much may be under way
 	"internal/cli/pairfile":      1,  // CSV, JSON and key=value files
-	"internal/api/kvjson":        1,  // what HTTP clients and servers say to each other
+	"internal/kv/kvjson":         1,  // what HTTP clients and servers say to each other
 	"internal/storage/engine":    1,  // storage seam; pebble, memory
 	"internal/core/keyspace":     1,  // every byte in the engine
 	"internal/core/rangestat":    1,  // how many keys a range has
@@ -37,7 +37,7 @@ var floors = map[string]int{
 	"internal/core/stopwatch":    1,  // the stages of a request
 	"internal/meter":             2,  // who asks for what, and how long it takes
 	"internal/server/tracing":    3,  // requests as OpenTelemetry spans
-	"internal/kv/kvtest":         2,  // the conformance suite of kv.Store
+	"internal/testing/kvtest":    2,  // the conformance suite of kv.Store
 	"internal/storage":           2,  // opens an engine by its name
 	"internal/storage/raftlog":   2,  // the shared durable log
 	"internal/node/overview":     3,  // a cluster as all its nodes see it
@@ -95,10 +95,10 @@ var floors = map[string]int{
 	"internal/api/httpclient":    7,  // kv.Store over HTTP
 	"internal/timeline":          1,  // when revisions were written
 	"internal/inspect":           7,  // du, history and undo
-	"internal/kv/bulk":           6,  // puts and deletes of many keys, in batches
+	"internal/cli/bulk":          6,  // puts and deletes of many keys, in batches
 	"internal/backup/online":     7,  // backups and restores by a running node
 	"internal/backup/tempfile":   6,  // temporary files, and their removal after a crash
-	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
+	"internal/cli/etcdimport":    9,  // keys of an etcd into a kv.Store
 	"internal/cli/bench":         8,  // load over HTTP
 	"internal/testing/nodetest":  15, // clusters of real processes, killed under load
 	"internal/testing/costtest":  15, // allocations and messages of a request

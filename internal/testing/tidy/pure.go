@@ -9,7 +9,9 @@ import (
 
 // isCore reports whether the package in dir must be pure: what it does follows from its inputs
 // alone, so that the simulator can own time, order, network and disk.
-func isCore(dir string) bool { return dir == "internal/kv" || isAbove("internal/core", dir) }
+func isCore(dir string) bool {
+	return dir == "internal/kv" || dir == "internal/pace" || isAbove("internal/core", dir)
+}
 
 // worldly are the packages that reach outside the process.
 var worldly = []string{"os", "os/exec", "os/signal", "net", "net/http", "syscall", "crypto/rand"}

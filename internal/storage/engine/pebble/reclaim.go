@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
+	"github.com/miruvor/miruvor/internal/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/pace"
+	"github.com/miruvor/miruvor/internal/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // forms are the JSON forms that are read whole, by servers or by clients.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // Walk sends the same random requests to the store and to a kvfake, and compares all

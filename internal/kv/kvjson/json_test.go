@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // pairs are those that JSON may hurt.
