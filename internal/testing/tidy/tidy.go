@@ -56,6 +56,7 @@ type file struct {
 // rules look at one Go file each.
 var rules = []func(*file) []Problem{
 	importsGoDown,
+	foldersGoDown,
 	coreIsPure,
 	filesAreShort,
 	functionsAreShort,
