@@ -41,6 +41,9 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		if err == nil {
 			err = k.checkNewShards(ctx, &v.tables, &after)
 		}
+		if err == nil && k.host != nil {
+			err = k.limitUsers(ctx, &v.tables, &after)
+		}
 		return after, err
 	})
 	v := made.before

@@ -50,7 +50,7 @@ func rightsOf(t *Tables, u *User) *rights {
 	switch {
 	case home == nil:
 		return &rights{}
-	case home.hasOwnKeys():
+	case home.hasOwnKeys() && !t.IsLimited(u):
 		return &rights{home: home, owner: true, read: spans{{}}, write: spans{{}}}
 	}
 	var read, write []kv.Range

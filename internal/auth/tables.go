@@ -67,6 +67,8 @@ type User struct {
 	// PasswordHash is bcrypt's. It is empty if the user signs in by certificate only.
 	PasswordHash []byte   `json:"password_hash,omitempty"`
 	Roles        []string `json:"roles,omitempty"`
+	// Limited keeps the user to its roles in a tenant with a key space of its own: see IsLimited.
+	Limited bool `json:"limited,omitempty"`
 	// PasswordRevision is the revision of the tables in which the user got the
 	// password. JSON Web Tokens of earlier revisions are invalid. 0 is unknown.
 	PasswordRevision uint64 `json:"password_revision,omitempty"`

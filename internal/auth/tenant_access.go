@@ -20,6 +20,8 @@ type Host interface {
 	RefreshMap(ctx context.Context) error
 	// Support returns which features the cluster may use.
 	Support() feature.Support
+	// Use comes before a feature is stored, and bars a downgrade. It refuses during an upgrade.
+	Use(ctx context.Context, f feature.Feature) error
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
 	NoteAuth(enabled bool) error
 	HadAuth() bool

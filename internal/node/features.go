@@ -24,11 +24,11 @@ func (s *store) Support() feature.Support {
 	return levels.Support(s.shards.Map())
 }
 
-// use is called before each request that needs a feature with a format. The first call records the
+// Use is called before each request that needs a feature with a format. The first call records the
 // format in the shard map, so that no node can go back to a release without the feature.
 //
 // A refusal is kv.ErrInvalid, because etcd's API would turn kv.ErrNotReady into "no leader".
-func (s *store) use(ctx context.Context, f feature.Feature) error {
+func (s *store) Use(ctx context.Context, f feature.Feature) error {
 	if s.shards.Map().Format() >= f.Format() {
 		return nil
 	}

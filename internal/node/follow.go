@@ -31,7 +31,7 @@ func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, err
 		return wire.Followed{}, err
 	}
 	for _, f := range replica.FeaturesOf(req.Changes) {
-		if err := s.use(ctx, f); err != nil {
+		if err := s.Use(ctx, f); err != nil {
 			return wire.Followed{}, err
 		}
 	}

@@ -115,7 +115,7 @@ func (s *store) leaseEarly(
 
 func (s *store) lease(ctx context.Context, req *wire.Lease) (kv.Lease, error) {
 	if req.Op == wire.LeaseGrant && req.ID < 0 {
-		if err := s.use(ctx, feature.NegativeLeases); err != nil {
+		if err := s.Use(ctx, feature.NegativeLeases); err != nil {
 			return kv.Lease{}, err
 		}
 	}

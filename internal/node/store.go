@@ -104,7 +104,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	shard := s.routes().Locate(firstKey(&req)).ID
 	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req})
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
-		if err = s.use(ctx, feature.LargeTxnDeletes); err == nil {
+		if err = s.Use(ctx, feature.LargeTxnDeletes); err == nil {
 			r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
 		}
 	}
@@ -121,12 +121,12 @@ func (s *store) useFeaturesOf(ctx context.Context, req *kv.TxnRequest) error {
 		if s.tenant.IsTenant() { // such keys slow down the engine that its neighbors share
 			return kv.Invalid("a key is too long: a tenant's limit is %d bytes", kv.ShortKeyBytes)
 		}
-		if err := s.use(ctx, feature.LongKeys); err != nil {
+		if err := s.Use(ctx, feature.LongKeys); err != nil {
 			return err
 		}
 	}
 	if req.MayChangeKeyTwice() {
-		return s.use(ctx, feature.KeysChangedTwice)
+		return s.Use(ctx, feature.KeysChangedTwice)
 	}
 	return nil
 }

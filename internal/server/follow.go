@@ -39,6 +39,11 @@ var _ auth.Host = followingNode{}
 // Support implements auth.Host.
 func (f followingNode) Support() feature.Support { return f.node.Support() }
 
+// Use implements auth.Host.
+func (f followingNode) Use(ctx context.Context, used feature.Feature) error {
+	return f.node.Use(ctx, used)
+}
+
 // HadAuth implements auth.Host.
 func (f followingNode) HadAuth() bool { return f.node.HadAuth() }
 

@@ -194,15 +194,15 @@ func (a *userAPI) listUsers(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, nil, func(t *auth.Tables) (any, error) {
 		list := kvjson.Users{Users: make([]kvjson.User, len(t.Users))}
 		for i := range t.Users {
-			list.Users[i] = userJSON(&t.Users[i])
+			list.Users[i] = userJSON(t, &t.Users[i])
 		}
 		return list, nil
 	})
 }
 
-func userJSON(u *auth.User) kvjson.User {
+func userJSON(t *auth.Tables, u *auth.User) kvjson.User {
 	roles := append([]string{}, u.Roles...)
-	j := kvjson.User{Name: u.Name, Tenant: u.Tenant, Roles: &roles}
+	j := kvjson.User{Name: u.Name, Tenant: u.Tenant, Roles: &roles, Limited: t.IsLimited(u)}
 	if u.Share != (kv.Share{}) {
 		j.Share = &u.Share
 	}
@@ -212,7 +212,7 @@ func userJSON(u *auth.User) kvjson.User {
 func showUser(name string) func(*auth.Tables) (any, error) {
 	return func(t *auth.Tables) (any, error) {
 		u, err := t.User(name)
-		return userJSON(&u), err
+		return userJSON(t, &u), err
 	}
 }
 

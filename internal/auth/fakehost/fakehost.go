@@ -86,6 +86,9 @@ func (*Host) RefreshMap(context.Context) error { return nil }
 // Support implements auth.Host.
 func (*Host) Support() feature.Support { return feature.All(feature.Current) }
 
+// Use implements auth.Host.
+func (*Host) Use(context.Context, feature.Feature) error { return nil }
+
 // HadAuth implements auth.Host.
 func (h *Host) HadAuth() bool { return h.hadAuth.Load() }
 

@@ -71,6 +71,9 @@ func userLines(u kvjson.User) []string {
 	if u.Tenant != "" {
 		text += "; tenant " + u.Tenant
 	}
+	if u.Limited {
+		text += ", limited to its roles"
+	}
 	if u.Share != nil {
 		text += " (" + shareText(*u.Share) + ")"
 	}

@@ -47,6 +47,7 @@ const (
 	TokenNonces
 	LargeTxnDeletes
 	LongKeys
+	TenantRoles
 
 	count
 )
@@ -140,5 +141,9 @@ var table = [count]row{
 	LongKeys: {
 		name: "keys of over 64 KiB", level: Level040, needs: Members,
 		refusal: "a key can have over 64 KiB", barsDowngrade: true, format: 5,
+	},
+	TenantRoles: {
+		name: "roles in a tenant without a prefix", level: Level040, needs: Members,
+		refusal: "a tenant's user can have a role", barsDowngrade: true, format: 5,
 	},
 }

@@ -1,8 +1,6 @@
 package kvjson
 
-import (
-	"github.com/miruvor/miruvor/internal/kv"
-)
+import "github.com/miruvor/miruvor/internal/kv"
 
 // Auth says whether authentication is enabled: {"enabled":true}.
 type Auth struct {
@@ -20,6 +18,8 @@ type User struct {
 	Name string `json:"name"`
 	// Tenant is missing for the default tenant. A request can give one to a user who has none.
 	Tenant string `json:"tenant,omitempty"`
+	// Limited means that its roles count, although its tenant has no prefix. Requests ignore it.
+	Limited bool `json:"limited,omitempty"`
 	// Password may be missing: a new user then signs in with a client certificate, and
 	// an existing one keeps the password.
 	Password *string `json:"password,omitempty"`

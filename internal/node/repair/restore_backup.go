@@ -69,8 +69,7 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 	}
 	r.from.Bump = max(from.Bump, 1) // the history of the backup's own revision is not in it
 	sum, err := r.read(0, backup.Sink{
-		Users: func(t *auth.Tables) error { r.users = t; return nil },
-		Key:   r.main.noteKey, Lease: r.main.noteLease, Tenant: r.scanTenant,
+		Users: r.noteUsers, Key: r.main.noteKey, Lease: r.main.noteLease, Tenant: r.scanTenant,
 	})
 	if err == nil && from.Plain {
 		err = r.chooseTenant(&sum)
@@ -123,6 +122,14 @@ func (r *restorer) progress(half, size int64) func(done int64) {
 			r.from.Progress(half*size+done, 2*size)
 		}
 	}
+}
+
+// noteUsers records the users and roles, and the format that they need.
+func (r *restorer) noteUsers(t *auth.Tables) error {
+	if r.users = t; slices.ContainsFunc(t.Users, func(u auth.User) bool { return u.Limited }) {
+		r.main.format = max(r.main.format, feature.TenantRoles.Format())
+	}
+	return nil
 }
 
 // noteKey records the shard of a key that is attached to a lease.

@@ -3,7 +3,7 @@
 import * as api from './api.js'
 import { compare, field, fromJSON } from './bytes.js'
 
-/** @typedef {{ name: string, roles?: string[], tenant?: string }} User */
+/** @typedef {{ name: string, roles?: string[], tenant?: string, limited?: boolean }} User */
 /** @typedef {{ name: string, permissions?: { access: string }[] }} Role */
 /** @typedef {ReturnType<typeof permission>} Permission */
 
@@ -23,9 +23,9 @@ export async function permissions() {
 /** @param {string} user */
 async function permissionsOf(user) {
   /** @type {User} */
-  const { roles = [], tenant } = await api.json(`v1/users/${encodeURIComponent(user)}`)
+  const { roles = [], tenant, limited } = await api.json(`v1/users/${encodeURIComponent(user)}`)
   if (roles.includes('root')) return everything
-  if (tenant && !fromJSON((await ownTenant()) ?? {}, 'prefix')) return everything
+  if (tenant && !limited && !fromJSON((await ownTenant()) ?? {}, 'prefix')) return everything
   /** @type {(name: string) => Promise<Role>} */
   const role = (name) => api.json(`v1/roles/${encodeURIComponent(name)}`)
   return (await Promise.all(roles.map(role))).flatMap((r) => r.permissions ?? []).map(permission)

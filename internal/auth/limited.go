@@ -1,0 +1,47 @@
+package auth
+
+import (
+	"context"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/feature"
+)
+
+// IsLimited reports whether a user in a tenant with a key space of its own has only the permissions
+// of its roles. Otherwise it may use all keys there.
+//
+// Release 0.3.0 ignored roles in such tenants. The users that it has stored keep their rights,
+// unless their roles can only read.
+func (t *Tables) IsLimited(u *User) bool {
+	if home := t.named(u.Tenant); home == nil || !home.hasOwnKeys() {
+		return false
+	}
+	var reads, writes bool
+	for _, name := range u.Roles {
+		role, _ := t.Role(name) // one that does not exist has no permissions
+		for _, p := range role.Permissions {
+			reads, writes = reads || p.Access != Write, writes || p.Access != Read
+		}
+	}
+	return u.Limited || reads && !writes
+}
+
+// limitUsers marks the users who bring a role to their tenant, or get one there. The mark stays, so
+// that the loss of its last role gives a user no rights.
+func (k *Keeper) limitUsers(ctx context.Context, before, after *Tables) error {
+	for i, u := range after.Users {
+		if home := after.named(u.Tenant); u.Limited || home == nil || !home.hasOwnKeys() {
+			continue
+		}
+		old, _ := before.User(u.Name)
+		isNew := func(role string) bool { return old.Tenant != u.Tenant || !old.Has(role) }
+		if slices.ContainsFunc(u.Roles, isNew) || before.IsLimited(&old) && !after.IsLimited(&u) {
+			if err := k.host.Use(ctx, feature.TenantRoles); err != nil {
+				return err
+			}
+			u.Limited = true
+			after.Users = replaced(after.Users, i, u)
+		}
+	}
+	return nil
+}
