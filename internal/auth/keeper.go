@@ -88,6 +88,9 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		k.host.Answer(enabledTopic, k.answerEnabled)
 		k.stopped.Go(func() { k.settleAbandoned(ctx) })
 	}
+	if policy.RootReset != nil {
+		k.stopped.Go(func() { k.serveResets(ctx, policy.RootReset) })
+	}
 	if policy.JWT == nil {
 		k.stopped.Go(func() { k.syncRenewals(ctx) })
 	}

@@ -31,6 +31,8 @@ type Policy struct {
 	Meter *meter.Meter
 	// Sharer gets the shares of the users, unless it is nil.
 	Sharer Sharer
+	// RootReset is polled, unless it is nil.
+	RootReset RootReset
 	// AuditLog gets a line for each call of a client, unless it is nil. It must not block.
 	AuditLog io.Writer
 	// AuditChanges logs calls that change nothing only if they are refused.

@@ -18,6 +18,10 @@ var (
 
 	errTenantChanged = kv.Because(kv.ErrStopped, "the tenant has changed meanwhile; try again")
 	errHandover      = kv.Because(kv.ErrNotReady, "the keys are passing to another shard")
+	// errCallersUnknown follows a restore without users.
+	errCallersUnknown = kv.Invalid("the cluster has tenants, and serves no keys until it can " +
+		`tell their callers apart: run "miruvor user add root --role root" and ` +
+		`"miruvor auth enable", and give each tenant a user with "miruvor tenant set --for"`)
 )
 
 func errAcross(a, b *Tenant) error {
@@ -99,6 +103,9 @@ type target struct {
 	// stale accepts an expired view.
 	stale bool
 }
+
+// statusTarget is that of a status, which a node tells even while it serves no keys.
+var statusTarget = target{stale: true}
 
 // each calls f with each range, and with its put if it has one, until f returns an error.
 func (q target) each(f func(kv.Range, *kv.PutRequest) error) (err error) {
@@ -214,9 +221,12 @@ func (k *Keeper) admit(
 	if !k.mayLeaveDefault(ctx) || originOf(ctx).isNode {
 		return cmp.Or(sessionOf(ctx).tenant(), defaultTenant), nil
 	}
-	// Without authentication, as after a restore without users, everybody is root.
-	everybody := rights{root: true, home: defaultTenant, routes: k.known.Load().routes}
-	return everybody.enter(ctx, &User{}, q)
+	if asked := sessionOf(ctx).credentials().Tenant; k.known.Load().tables.named(asked) == nil {
+		return nil, noTenant(asked)
+	} else if k.HasTenants() && (asked != "" || q != statusTarget) {
+		return nil, errCallersUnknown
+	}
+	return defaultTenant, nil
 }
 
 func (k *Keeper) admitRead(ctx context.Context, keys kv.Range, stale bool) (*Tenant, error) {

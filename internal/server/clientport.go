@@ -23,6 +23,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/server/config"
 )
 
@@ -82,6 +83,9 @@ func newClientServer(
 	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
 	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
 	c.Auth.Timers = c.Node.Timers
+	if dir := snapshotDir(&c.Node); dir != "" {
+		c.Auth.RootReset = datadir.RootResetIn(dir)
+	}
 	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{

@@ -33,8 +33,8 @@ it has arrived and is verified. If it is damaged or incomplete, nothing is creat
 
 Keys keep their revisions, versions and leases; the time to live of each lease starts
 again. Users and roles come along, with their passwords, and authentication is enabled if
-it was. Whoever has lost the password of root restores with --without-users: then
-everybody may do everything until authentication is enabled again.
+it was. With --without-users everybody may do everything until it is enabled again, and a
+cluster with tenants serves no keys until then. For a lost password, see miruvor reset-root.
 
 Tenants come along too, and --bump-revision applies to each. With --at or --revision they
 are as of a backup, whose time is printed. For one tenant, see miruvor tenant restore.
