@@ -18,6 +18,7 @@ var pauses = [...]time.Duration{
 var final = [...]error{
 	kv.ErrCompacted, kv.ErrFutureRevision, kv.ErrInvalid, kv.ErrLeaseNotFound, kv.ErrCorrupt,
 	kv.ErrStopped, kv.ErrUnauthenticated, kv.ErrPermissionDenied, kv.ErrTenantNotFound,
+	kv.ErrTenantLost,
 }
 
 // Persist retries a request until it succeeds or fails permanently, for some seconds.

@@ -97,8 +97,8 @@ type TenantTotals struct {
 	Count  int   `json:"count"`
 	Keys   int64 `json:"keys"`
 	Leases int64 `json:"leases"`
-	// Omitted tenants are listed with the users, but have no section: they were deleted meanwhile,
-	// had no leader, or had yet to copy the cluster that they follow.
+	// Omitted tenants are listed with the users, but have no section: they were deleted or lost,
+	// could not be read, or had yet to copy the cluster that they follow.
 	Omitted int `json:"omitted,omitempty"`
 }
 
@@ -113,6 +113,7 @@ func (s *Summary) noteUsers(t *auth.Tables) {
 
 // NoTenant returns the error for a tenant that a backup lacks.
 func NoTenant(file, tenant string) error {
-	return kv.Invalid("%s has no tenant %q; miruvor check lists those that it has. The keys "+
-		"outside all tenants are called %q", file, tenant, auth.DefaultTenant)
+	return kv.Invalid("%s has no tenant %q; miruvor check lists those that it has, and an "+
+		"earlier backup may have more. The keys outside all tenants are called %q",
+		file, tenant, auth.DefaultTenant)
 }

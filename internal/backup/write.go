@@ -32,9 +32,9 @@ type Options struct {
 	// Tenants must be set if Users lists any. They are read after the store, each as of its
 	// current revision.
 	Tenants Tenants
-	// Leaderless, if set, gets the tenants that are omitted since they have no leader. Otherwise
-	// these make the backup fail.
-	Leaderless func(tenant string)
+	// Omit, if set, gets the tenants that are omitted for a fault of their own. Otherwise these
+	// make the backup fail, unless they are lost.
+	Omit func(tenant string, cause error)
 	// Hold lets the reads outlast a compaction: see kv.RangeRequest.
 	Hold bool
 	// PageBytes is the approximate size of a page, 0 for 4 MiB.

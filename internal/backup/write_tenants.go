@@ -54,15 +54,22 @@ func (j *job) tenants(ctx context.Context, listed []auth.Tenant) error {
 					leaderless = j.findLeaderless(ctx)
 				}
 			}
-			if isUnavailable(err) && leaderless[some[i].Shard] {
-				j.opts.Leaderless(some[i].Name)
-			} else if err != nil {
+			isLost := errors.Is(err, kv.ErrTenantLost)
+			isOwn := isLost || isOvertaken(err) || isUnavailable(err) && leaderless[some[i].Shard]
+			if isOwn && j.opts.Omit != nil {
+				j.opts.Omit(some[i].Name, err)
+			} else if err != nil && !isLost {
 				// Not wrapped: callers would start the whole backup again after a compaction.
 				return fmt.Errorf("tenant %q: %v", some[i].Name, err)
 			}
 		}
 	}
 	return nil
+}
+
+// isOvertaken reports whether a tenant has changed so that its section must begin again.
+func isOvertaken(err error) bool {
+	return errors.Is(err, kv.ErrCompacted) || errors.Is(err, errModeChanged)
 }
 
 func isUnavailable(err error) bool {
@@ -73,7 +80,7 @@ func isUnavailable(err error) bool {
 // findLeaderless returns the tenants that may be omitted. A node that is cut off finds none.
 func (j *job) findLeaderless(ctx context.Context) map[kv.ShardID]bool {
 	found := map[kv.ShardID]bool{}
-	if j.opts.Leaderless != nil {
+	if j.opts.Omit != nil {
 		shards, _ := j.opts.Tenants.TenantShards(ctx, true)
 		for i := range shards {
 			found[shards[i].ID] = shards[i].State.Shard.Leader == 0
@@ -94,11 +101,14 @@ func (j *job) tenant(ctx context.Context, t auth.Tenant) (err error) {
 				return err
 			}
 			now, _ := tables.Tenant(t.Name)
-			if now.Identity() != t.Identity() || now.Shard == shard {
-				return nil // it was deleted, or lost in a recovery
+			if now.Identity() != t.Identity() {
+				return nil // it was deleted
+			}
+			if now.Shard == shard {
+				return kv.ErrTenantLost
 			}
 			shard = now.Shard
-		case !errors.Is(err, kv.ErrCompacted) && !errors.Is(err, errModeChanged):
+		case !isOvertaken(err):
 			return err
 		}
 	}

@@ -23,6 +23,11 @@ const (
 // ErrTenantNotFound is a tenant that the cluster does not have, or no longer.
 var ErrTenantNotFound = errors.New("tenant not found")
 
+// ErrTenantLost is a tenant of which a recovery found no replica. To its clients, an empty store
+// would mean that all keys were deleted.
+var ErrTenantLost = errors.New("the tenant's keys were lost with all its replicas; " +
+	"miruvor tenant restore brings them back from a backup")
+
 // IsTenant reports whether s is the shard of a tenant other than the default one.
 func (s ShardID) IsTenant() bool { return s >= FirstTenant }
 
@@ -54,6 +59,8 @@ type TenantShard struct {
 	QuotaBytes int64
 	// Nodes should have a replica.
 	Nodes []NodeID
+	// Lost tenants return ErrTenantLost.
+	Lost bool
 	// State is zero if no replica has answered.
 	State TenantState
 }
@@ -74,6 +81,8 @@ type TenantsStatus struct {
 	Count int `json:"count"`
 	// Unreached names those of which the node reaches no replica.
 	Unreached []string `json:"unreached,omitempty"`
+	// Lost names those that return ErrTenantLost.
+	Lost []string `json:"lost,omitempty"`
 }
 
 // TenantAdmin manages the shards of tenants. Package auth decides who reaches them. Methods with an
@@ -88,6 +97,6 @@ type TenantAdmin interface {
 	// TenantShards lists all tenants by their IDs. For their states it asks all nodes.
 	TenantShards(ctx context.Context, withStates bool) ([]TenantShard, error)
 	// Tenant returns a tenant other than the default one. It blocks only if this node has not heard
-	// of it yet.
+	// of it yet. It returns ErrTenantLost.
 	Tenant(ctx context.Context, id ShardID) (Tenant, error)
 }

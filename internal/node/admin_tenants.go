@@ -26,7 +26,10 @@ func (n *Node) updateTenants(m *placement.Map) {
 	for i := range m.Tenants {
 		id := m.Tenants[i].ID
 		if all[id] = old[id]; all[id] == nil {
-			all[id] = &Tenant{node: n, store: n.store.of(id), mode: n.tenantModes.of(id)}
+			all[id] = &Tenant{
+				node: n, store: n.store.of(id), mode: n.tenantModes.of(id),
+				lost: m.Tenants[i].Tenant.Lost,
+			}
 		}
 	}
 	n.tenants.Store(&all)
@@ -36,6 +39,9 @@ func (n *Node) updateTenants(m *placement.Map) {
 func (n *Node) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
 	for refreshed := false; ; refreshed = true {
 		if t := (*n.tenants.Load())[id]; t != nil {
+			if t.lost {
+				return nil, kv.ErrTenantLost
+			}
 			return t, nil
 		}
 		if refreshed || n.shards.Map().HasRemoved(id) {
@@ -133,7 +139,7 @@ func (n *Node) tenantShards(
 		if only == kv.DefaultTenant || s.ID == only {
 			list = append(list, kv.TenantShard{
 				ID: s.ID, Name: s.Tenant.Name, QuotaBytes: s.Tenant.QuotaBytes, Nodes: s.Nodes,
-				State: newest[s.ID],
+				Lost: s.Tenant.Lost, State: newest[s.ID],
 			})
 		}
 	}

@@ -106,11 +106,18 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	c.awaitReady(0)
 	n = c.nodes[0]
 	wantContents(t, tenantOn(t, n, whole), "r2 k=v")
-	_, err := tenantOn(t, n, lost).Range(t.Context(), kv.RangeRequest{Revision: 2})
-	if !errors.Is(err, kv.ErrCompacted) {
-		t.Errorf("a lost revision: %v", err)
+	if _, err := n.Tenant(t.Context(), lost); !errors.Is(err, kv.ErrTenantLost) {
+		t.Errorf("the lost tenant: %v", err)
 	}
-	grantAndPut(t, tenantOn(t, n, lost))
+	if st, err := n.Status(t.Context()); len(st.Tenants.Lost) != 1 {
+		t.Errorf("the status has %+v, %v", st.Tenants, err)
+	}
+	c.await("a revision above the lost ones, for its restore", func() error {
+		if states := n.TenantStates(lost); len(states) != 1 || states[0].Compacted < 1<<40 {
+			return fmt.Errorf("%+v", states)
+		}
+		return nil
+	})
 	wantContents(t, tenantOn(t, n, addTenant(t, n, 0)), "r1")
 	c.checkStopped()
 }

@@ -17,6 +17,8 @@ type Tenant struct {
 	*store
 	node *Node
 	mode *tenantMode
+	// lost changes only while the node is stopped.
+	lost bool
 }
 
 var _ kv.Tenant = (*Tenant)(nil)

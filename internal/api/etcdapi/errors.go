@@ -75,6 +75,8 @@ func toEtcdError(err error) error {
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, kv.ErrTenantNotFound):
 		return status.Error(codes.NotFound, err.Error())
+	case errors.Is(err, kv.ErrTenantLost):
+		return status.Error(codes.DataLoss, err.Error())
 	case errors.Is(err, context.Canceled):
 		return status.FromContextError(context.Canceled).Err()
 	case errors.Is(err, context.DeadlineExceeded):

@@ -150,7 +150,7 @@ func (r *watchReceiver) freeID() int64 {
 func (r *watchReceiver) refuse(err error) error {
 	switch {
 	case errors.Is(err, kv.ErrInvalid), errors.Is(err, kv.ErrTooManyRequests),
-		errors.Is(err, kv.ErrTenantNotFound):
+		errors.Is(err, kv.ErrTenantNotFound), errors.Is(err, kv.ErrTenantLost):
 		return r.reject(err)
 	case errors.Is(err, kv.ErrPermissionDenied), errors.Is(err, kv.ErrUnauthenticated):
 		return r.reject(toEtcdError(err))

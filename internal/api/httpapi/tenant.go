@@ -189,9 +189,6 @@ func tenantJSON(s *kv.TenantShard, nodes []kv.NodeStatus) kvjson.Tenant {
 		Revision: s.State.Shard.Revision, Compacted: s.State.Compacted,
 		Keys: s.State.Keys, Bytes: s.State.Bytes, Users: []string{}, Nodes: []string{},
 	}
-	if len(s.Nodes) == 0 {
-		j.State = kvjson.TenantLost
-	}
 	for _, n := range nodes {
 		if slices.Contains(s.Nodes, n.ID) {
 			j.Nodes = append(j.Nodes, n.Label())
@@ -199,6 +196,9 @@ func tenantJSON(s *kv.TenantShard, nodes []kv.NodeStatus) kvjson.Tenant {
 		if n.ID == s.State.Shard.Leader {
 			j.State, j.Leader = kvjson.TenantServing, n.Label()
 		}
+	}
+	if s.Lost || len(s.Nodes) == 0 {
+		j.State = kvjson.TenantLost
 	}
 	for _, alarm := range s.State.Alarms {
 		if kind := alarm.Kind.String(); !slices.Contains(j.Alarms, kind) {

@@ -313,8 +313,10 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	defer s.setRunning(false)
 	var begun time.Time
 	var sum backup.Summary
-	var leaderless []string
-	omit := func(tenant string) { leaderless = append(leaderless, tenant) }
+	var omitted []string
+	omit := func(tenant string, cause error) {
+		omitted = append(omitted, fmt.Sprintf("%q: %v", tenant, cause))
+	}
 	for range attempts {
 		if sum, begun, err = s.write(ctx, owner, size, omit); !errors.Is(err, kv.ErrCompacted) {
 			break
@@ -335,9 +337,9 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
-	if len(leaderless) > 0 {
-		return errors.Join(err, fmt.Errorf("the backup is made, but lacks the tenants without a "+
-			"leader (%d, the first is %q), so old ones are kept", len(leaderless), leaderless[0]))
+	if len(omitted) > 0 {
+		return errors.Join(err, fmt.Errorf("the backup is made, but lacks %d of the tenants, so "+
+			"old ones are kept. The first is %s", len(omitted), omitted[0]))
 	}
 	if failed := s.removeOld(ctx, owner); failed != nil {
 		failed = fmt.Errorf("the backup is made, but old ones can't be removed: %w", failed)
@@ -363,7 +365,7 @@ func wasCopying(before, after *kv.Status) bool {
 // write writes a backup as of the current revision. It begins only once that is known, so that
 // the times of backups ascend with their revisions.
 func (s *Scheduler) write(
-	ctx context.Context, owner Owner, size int64, omit func(tenant string),
+	ctx context.Context, owner Owner, size int64, omit func(tenant string, cause error),
 ) (sum backup.Summary, begun time.Time, err error) {
 	before, err := s.cluster.Status(ctx)
 	if err != nil {
@@ -374,7 +376,7 @@ func (s *Scheduler) write(
 		return sum, begun, err
 	}
 	begun = time.Now().UTC().Truncate(time.Second)
-	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users, Leaderless: omit}
+	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users, Omit: omit}
 	opts.Tenants, _ = s.cluster.(backup.Tenants)
 	name := NameOf(owner, begun, now.Revision)
 	err = s.plan.create(ctx, name, size, func(w io.Writer) (err error) {

@@ -13,7 +13,7 @@ import (
 )
 
 func (c *cluster) Record(ctx context.Context, name kv.RecordName, known uint64) (kv.Record, error) {
-	if name != kv.RecordAuth || !c.hasTenant.Load() {
+	if name != kv.RecordAuth || c.tenantErr.Load() == nil {
 		return c.Store.Record(ctx, name, known)
 	}
 	tenants := []auth.Tenant{{Name: "shop", Shard: kv.FirstTenant}}
@@ -25,12 +25,20 @@ func (*cluster) TenantShards(context.Context, bool) ([]kv.TenantShard, error) {
 	return []kv.TenantShard{{ID: kv.FirstTenant}}, nil
 }
 
-func (*cluster) Tenant(context.Context, kv.ShardID) (kv.Tenant, error) {
-	return nil, kv.ErrNoLeader
+func (c *cluster) Tenant(context.Context, kv.ShardID) (kv.Tenant, error) {
+	return nil, *c.tenantErr.Load()
 }
 
 // Backups go on without such a tenant, and the earlier ones stay.
-func TestTenantWithoutALeader(t *testing.T) {
+func TestUnreadableTenant(t *testing.T) {
+	for _, cause := range []error{
+		kv.ErrNoLeader, kv.ErrTenantLost, kv.ErrTenantNotFound, kv.ErrCompacted,
+	} {
+		testUnreadableTenant(t, cause)
+	}
+}
+
+func testUnreadableTenant(t *testing.T, cause error) {
 	to, err := New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -39,12 +47,12 @@ func TestTenantWithoutALeader(t *testing.T) {
 		c, stop := schedule(t, Plan{To: to, Every: time.Hour, Keep: time.Hour})
 		defer stop()
 		time.Sleep(30 * time.Minute)
-		c.hasTenant.Store(true)
+		c.tenantErr.Store(&cause)
 		time.Sleep(4 * time.Hour)
 		files, err := to.List(t.Context())
 		problem := c.scheduler.Status().Problem
 		if err != nil || len(files) != 5 || !strings.Contains(problem, `"shop"`) {
-			t.Errorf("%d backups, %v; the problem is %q", len(files), err, problem)
+			t.Errorf("%v: %d backups, %v; the problem is %q", cause, len(files), err, problem)
 		}
 	})
 }

@@ -68,8 +68,8 @@ type cluster struct {
 	scheduler *Scheduler
 	// other is what the other node tells, nil if there is none.
 	other atomic.Pointer[kv.StatusAnswer]
-	// hasTenant adds a tenant without a leader.
-	hasTenant atomic.Bool
+	// tenantErr, if set, is the error of its only tenant.
+	tenantErr atomic.Pointer[error]
 }
 
 // Statuses implements Cluster.

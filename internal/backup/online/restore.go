@@ -93,6 +93,9 @@ func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
 	if err == nil {
 		state, err = backup.ModeOf(ctx, old.(backup.TenantStore))
 	}
+	if errors.Is(err, kv.ErrTenantLost) {
+		state.Revision, err = j.lostRevision(ctx)
+	}
 	switch {
 	case err != nil && j.opts.Bump == 0:
 		return 0, kv.Because(err, "the tenant's revision is unknown: %v. If its shard is lost, "+
@@ -102,6 +105,17 @@ func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
 			"delete it first")
 	}
 	return max(j.src.revision, state.Revision) + max(j.opts.Bump, bumpMin), nil
+}
+
+// lostRevision returns the revision that a recovery has chosen above all of a lost tenant.
+func (j *restoreJob) lostRevision(ctx context.Context) (kv.Revision, error) {
+	shards, err := j.Node.TenantShards(ctx, true)
+	for i := range shards {
+		if s := &shards[i]; s.ID == j.src.old.Shard && s.State.Compacted > 0 {
+			return max(s.State.Compacted, s.State.Shard.Revision), nil
+		}
+	}
+	return 0, cmp.Or(err, kv.ErrNoLeader)
 }
 
 // filler is a follow.Store.

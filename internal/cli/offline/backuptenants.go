@@ -41,8 +41,8 @@ func (b *backupJSON) tenantFields() (fields []term.Field) {
 			t.Count, t.Keys, t.Leases, b.Time.Format(time.RFC3339))
 	}
 	if n := b.Tenants.Omitted; n > 0 {
-		add("omitted", "%d of the tenants, which did not exist when they were read, had no "+
-			"leader, or had yet to copy their source", n)
+		add("omitted", "%d of the tenants, which were deleted or lost, could not be read, or had "+
+			"yet to copy their source", n)
 	}
 	for _, s := range b.Sections {
 		add("tenant", "%q at revision %d, with %d keys and %d leases", s.Name, int64(s.Revision),

@@ -155,7 +155,7 @@ func (r *recoverCommand) printContents(out io.Writer, found *repair.Contents) er
 	for _, s := range found.Missing {
 		if s.Tenant != nil {
 			lines = append(lines, fmt.Sprintf("tenant %s, as there is no copy of it here: it "+
-				"begins anew, empty", s.Tenant.Name))
+				"serves nothing until it is restored", s.Tenant.Name))
 			continue
 		}
 		from, to := term.ShortBounds.Of(s.Range)

@@ -135,6 +135,13 @@ var stateTexts = map[recovery.State]string{
 	recovery.Empty:    "LOST: begins empty",
 }
 
+func stateText(s *recovery.Shard) string {
+	if s.State == recovery.Empty && s.Shard.IsTenant() {
+		return "LOST: serves nothing until it is restored"
+	}
+	return stateTexts[s.State]
+}
+
 func printPlan(out io.Writer, plan *recovery.Plan) error {
 	fmt.Fprintf(out, "Plan %s keeps %s", plan.ID(), survivors(plan))
 	if len(plan.Lost) > 0 {
@@ -147,7 +154,7 @@ func printPlan(out io.Writer, plan *recovery.Plan) error {
 	for _, s := range plan.All() {
 		from, to := term.ShortBounds.OfShard(s.Shard, plan.Map.TenantName(s.Shard), s.Range())
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", uint32(s.Shard), from, to,
-			namesInPlan(plan, s.VotingNodes()), stateTexts[s.State])
+			namesInPlan(plan, s.VotingNodes()), stateText(&s))
 		worst = max(worst, s.State)
 	}
 	if err := table.Flush(); err != nil {

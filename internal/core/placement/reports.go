@@ -251,7 +251,11 @@ func areAllOn(replicas []kv.ReplicaStatus, nodes []kv.NodeID) bool {
 func (m *Map) TenantsStatus(runs func(kv.NodeID) bool) kv.TenantsStatus {
 	st := kv.TenantsStatus{Count: len(m.Tenants)}
 	for i := range m.Tenants {
-		if s := &m.Tenants[i]; !slices.ContainsFunc(s.Nodes, runs) {
+		s := &m.Tenants[i]
+		if s.Tenant.Lost {
+			st.Lost = append(st.Lost, s.Tenant.Name)
+		}
+		if !slices.ContainsFunc(s.Nodes, runs) {
 			st.Unreached = append(st.Unreached, s.Tenant.Name)
 		}
 	}

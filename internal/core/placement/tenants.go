@@ -14,6 +14,8 @@ import (
 type Tenant struct {
 	Name       string
 	QuotaBytes int64
+	// Lost means that a recovery found no replica. The empty shard serves no client.
+	Lost bool `json:",omitempty"`
 	// Founders are the first replicas. A node creates the one that names its directory. The first
 	// leads the first term.
 	Founders []Replica `json:",omitempty"`

@@ -39,6 +39,7 @@ func (p *planner) addTenant(entry placement.Shard, s *source) {
 		shard.Revision = s.Revision + RevisionsSkipped
 	}
 	entry.Nodes, entry.Tenant = p.place(&shard.Descriptor, entry.Nodes), new(*entry.Tenant)
+	entry.Tenant.Lost = entry.Tenant.Lost || s.state == Empty
 	entry.Tenant.Founders = nil // one that has no replica yet would create the old group
 	p.Tenants, p.Map.Tenants = append(p.Tenants, shard), append(p.Map.Tenants, entry)
 }

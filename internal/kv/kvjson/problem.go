@@ -117,6 +117,7 @@ var kinds = []Kind{
 	{Code: "node_not_found", Status: 404, Err: kv.ErrNodeNotFound},
 	{Code: "node_exists", Status: 409, Err: kv.ErrNodeExists},
 	{Code: "tenant_not_found", Status: 404, Err: kv.ErrTenantNotFound},
+	{Code: "tenant_lost", Status: 500, Err: kv.ErrTenantLost},
 	{Code: "unfinished", Status: 503, Err: kv.ErrUnfinished, RetryAfterSeconds: 1},
 	{Code: "no_leader", Status: 503, Err: kv.ErrNoLeader, RetryAfterSeconds: 1},
 	{Code: "timeout", Status: 504, Err: kv.ErrTimeout},

@@ -50,8 +50,8 @@ func (t *View) nameShards(shards []kv.ShardID) string {
 	})
 }
 
-// diagnoseTenants reports the tenants that are missing. A full one gets only a warning: the cluster
-// works as it was set up.
+// diagnoseTenants reports the tenants that are lost or missing. A full one gets only a warning: the
+// cluster works as it was set up.
 func (t *View) diagnoseTenants(answers []Answer) {
 	var full []kv.ShardID
 	reported := map[string]bool{}
@@ -64,6 +64,10 @@ func (t *View) diagnoseTenants(answers []Answer) {
 		t.Warnings = append(t.Warnings, fmt.Sprintf("puts are refused for %s: the quota is "+
 			"reached. Raise it with miruvor tenant set, or delete keys and compact. Then run "+
 			"miruvor alarm disarm --tenant NAME.", t.nameShards(full)))
+	}
+	if lost := newestTenants(answers).Lost; len(lost) > 0 {
+		t.report("the keys of %s are lost: run miruvor tenant restore, or miruvor tenant delete",
+			placement.NameTenants(lost, shardsNamedMax))
 	}
 	missing := t.TenantsMissing()
 	if missing == 0 {
