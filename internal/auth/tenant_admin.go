@@ -35,14 +35,19 @@ type NewTenant struct {
 }
 
 // CreateTenant creates a tenant's shard, and then its entry. It needs the role root. It returns
-// ErrTenantExists and ErrNotEnabled.
+// ErrTenantExists and ErrNotEnabled. The result has a FirstShard if a tenant that had lost its
+// shard has adopted another; that keeps its users.
 func (k *Keeper) CreateTenant(ctx context.Context, n NewTenant) (_ Tenant, err error) {
 	ctx, a := k.audit(ctx, "CreateTenant")
 	a.text("name", n.Name)
 	defer func() { err = a.end(err) }()
 	tables, err := k.forTenantChange(ctx)
+	var gone kv.ShardID
+	if err == nil && n.Adopt {
+		gone, err = k.goneShard(ctx, tables, n.Name)
+	}
 	if err == nil {
-		_, err = n.add(0)(*tables) // a refusal should cost no shard
+		_, err = n.replace(gone, 0)(*tables) // a refusal should cost no shard
 	}
 	if err != nil {
 		return Tenant{}, err
@@ -52,12 +57,27 @@ func (k *Keeper) CreateTenant(ctx context.Context, n NewTenant) (_ Tenant, err e
 		err = n.Prepare(ctx, shard)
 	}
 	if err == nil {
-		err = k.change(ctx, All(n.add(shard), DropShards(leftovers...)), a.auditEntry)
+		err = k.change(ctx, All(n.replace(gone, shard), DropShards(leftovers...)), a.auditEntry)
 	}
 	if err != nil && shard != 0 && !n.Adopt {
 		k.discard(ctx, shard)
 	}
-	return n.entry(shard), err
+	created := n.entry(shard)
+	created.FirstShard = gone
+	return created, err
+}
+
+// goneShard returns the shard of a tenant if the shard map has removed it, and else 0. A recovery
+// may keep the map from after a restore, and the users from before.
+func (k *Keeper) goneShard(ctx context.Context, t *Tables, name string) (kv.ShardID, error) {
+	i, found := t.findTenant(name)
+	if !found {
+		return 0, nil
+	}
+	if _, err := k.host.Tenant(ctx, t.Tenants[i].Shard); !errors.Is(err, kv.ErrTenantNotFound) {
+		return 0, err
+	}
+	return t.Tenants[i].Shard, nil
 }
 
 func (n *NewTenant) entry(shard kv.ShardID) Tenant {

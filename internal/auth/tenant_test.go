@@ -226,3 +226,20 @@ func TestFullRecordRefusesTenants(t *testing.T) {
 		h.expectTenants(0)
 	})
 }
+
+// A recovery has kept the shard from a restore, and the users from before it.
+func TestTenantWithoutShardAdoptsOne(t *testing.T) {
+	inHosting(t, func(h *hosting) {
+		old, err := h.there.CreateTenant(h.by("root"), auth.NewTenant{Name: "shop"})
+		h.is(err, nil)
+		_, err = h.host.AddTenant(h.t.Context(), "shop", 0)
+		h.is(err, nil)
+		adopt := auth.NewTenant{Name: "shop", Adopt: true}
+		h.is(h.create(h.there, adopt), auth.ErrTenantExists)
+		h.is(h.host.RemoveTenant(h.t.Context(), old.Shard), nil)
+		h.is(h.put("shop", "a"), kv.ErrTenantNotFound)
+		h.is(h.create(h.there, adopt), nil)
+		h.is(h.put("shop", "a"), nil)
+		h.expectTenants(1)
+	})
+}

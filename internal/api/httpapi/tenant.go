@@ -66,7 +66,9 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return userProblem(err)
 	}
-	created.Shard = t.Shard
+	if created.Shard = t.Shard; t.FirstShard != 0 {
+		created.User, created.Password = "", ""
+	}
 	setRevision(w.Header(), a.lastSeen(r))
 	w.Header().Set("Location", tenantRoute+t.Name)
 	w.Header().Set("Cache-Control", "no-store")

@@ -11,7 +11,10 @@ import (
 )
 
 func printCredentials(out io.Writer, t kvjson.CreatedTenant) error {
-	fields := []term.Field{{"tenant", t.Name}, {"user", term.Printable([]byte(t.User))}}
+	fields := []term.Field{{"tenant", t.Name}}
+	if t.User != "" {
+		fields = append(fields, term.Field{"user", term.Printable([]byte(t.User))})
+	}
 	if t.Password != "" {
 		fields = append(fields, term.Field{"password", t.Password})
 	}
