@@ -202,11 +202,18 @@ func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 	return store.Compact(ctx, rev)
 }
 
-// BumpRevision implements kv.Store.
+// tenantBumpMax leaves room for the bumps with which a tenant is restored.
+const tenantBumpMax = kv.BumpMax / 2
+
+// BumpRevision implements kv.Store. It needs the role root, or the whole tenant.
 func (g *Guard) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
 	store, err := g.enter(ctx, target{}, owner("bump the revision"))
 	if err != nil {
 		return 0, err
+	}
+	if rev > tenantBumpMax && BoundShard(ctx) != kv.DefaultTenant {
+		return 0, kv.Invalid("revision is %d, a tenant's must be at most %d", int64(rev),
+			int64(tenantBumpMax))
 	}
 	return store.BumpRevision(ctx, rev)
 }

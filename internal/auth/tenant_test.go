@@ -243,3 +243,13 @@ func TestTenantWithoutShardAdoptsOne(t *testing.T) {
 		h.expectTenants(1)
 	})
 }
+
+func TestTenantLeavesRevisionsForItsRestore(t *testing.T) {
+	inHosting(t, func(h *hosting) {
+		h.is(h.create(h.there, auth.NewTenant{Name: "shop"}), nil)
+		_, err := h.there.BumpRevision(h.by("shop"), kv.BumpMax)
+		h.is(err, kv.ErrInvalid)
+		_, err = h.there.BumpRevision(h.by("shop"), kv.BumpMax/2)
+		h.is(err, nil)
+	})
+}

@@ -103,8 +103,9 @@ func Restore(to Target, from Backup) (Restoration, error) {
 	return r.result, err
 }
 
-// FirstRevisionMax leaves a cluster enough revisions for its writes.
-const FirstRevisionMax = kv.RevisionMax / 2
+// FirstRevisionMax leaves a cluster enough revisions for its writes. It is far above kv.BumpMax, so
+// that no bump keeps a later backup from being restored.
+const FirstRevisionMax = kv.RevisionMax / 4 * 3
 
 // checkRestoreTarget refuses a directory with anything in it but an unfinished restore.
 func checkRestoreTarget(d *datadir.Dir) error {
