@@ -101,7 +101,7 @@ var unlogged = []string{
 	"State",       // everybody may know whether authentication is enabled
 	"RequireUser", // a part of calls that are logged
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf",
-	"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
+	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
 	"RequireOutsider", // scrapes of metrics
 	"Account", "KnownAccount", "WithShare",
 }

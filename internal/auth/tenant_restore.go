@@ -12,6 +12,40 @@ import (
 // Identity tells a tenant from earlier ones of its name. A restore does not change it.
 func (t *Tenant) Identity() kv.ShardID { return cmp.Or(t.FirstShard, t.Shard) }
 
+// TenantSettings say whose keys a file has.
+type TenantSettings struct {
+	Name       string   `json:"name"`
+	Prefix     []byte   `json:"prefix_base64,omitempty"`
+	QuotaBytes int64    `json:"quota_bytes"`
+	Share      kv.Share `json:"share,omitzero"`
+}
+
+// Check returns kv.ErrInvalid if a file is that of another tenant than the wanted one. s is nil for
+// a file that does not say.
+func (s *TenantSettings) Check(file, wanted string) error {
+	if s == nil || s.Name == wanted {
+		return nil
+	}
+	return kv.Invalid("%s has the keys of the tenant %q, not of %q; if you mean these, give "+
+		"--from-tenant %[2]q", file, s.Name, wanted)
+}
+
+// BoundSettings returns the settings of the tenant that a request has reached, and nil for the
+// default tenant. k may be nil.
+func (k *Keeper) BoundSettings(ctx context.Context) (*TenantSettings, error) {
+	if BoundShard(ctx) == kv.DefaultTenant {
+		return nil, nil
+	}
+	t := sessionOf(ctx).tenant()
+	shards, err := k.host.TenantShards(ctx, false)
+	for i := range shards {
+		if shards[i].ID == t.Shard {
+			return &TenantSettings{t.Name, t.Prefix, shards[i].QuotaBytes, t.Share}, nil
+		}
+	}
+	return nil, cmp.Or(err, errTenantChanged)
+}
+
 // WithOnly returns the tables for a new cluster that has the shards of only some tenants.
 // The others count as deleted.
 func (t Tables) WithOnly(hasShard func(kv.ShardID) bool) *Tables {

@@ -71,6 +71,16 @@ func decodeUsers(d *decoder) *auth.Tables {
 	return t
 }
 
+// decodeOwner reads the only record of its block.
+func decodeOwner(d *decoder) *auth.TenantSettings {
+	s := &auth.TenantSettings{}
+	if json.Unmarshal(d.buf, s) != nil || auth.CheckTenantName(s.Name) != nil {
+		d.fail("the tenant's settings have a form that this version does not know")
+	}
+	d.buf = nil
+	return s
+}
+
 // decodeKey reads a key.
 func decodeKey(d *decoder) kv.KeyValue {
 	var k kv.KeyValue
@@ -126,7 +136,7 @@ func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	switch {
 	case string(buf[:8]) != magic && string(buf[:8]) != historyMagic:
 		return h, 0, "this is not a backup"
-	case format < versionPlain || format > versionTenants,
+	case format < versionPlain || format > versionOwner,
 		format == versionTimes && string(buf[:8]) == magic:
 		return h, format, "unknown format"
 	case crc32.Checksum(buf[:headerBytes-4], castagnoli) != le.Uint32(buf[headerBytes-4:]):
@@ -155,7 +165,7 @@ func decodeBlockHeader(buf []byte) (h blockHeader, problem string) {
 		records: le.Uint32(buf[8:]), crc: le.Uint32(buf[12:]),
 	}
 	switch {
-	case h.kind < kindKeys || h.kind > kindVoid || buf[5]|buf[6]|buf[7] != 0:
+	case h.kind < kindKeys || h.kind > kindOwner || buf[5]|buf[6]|buf[7] != 0:
 		return h, "this is not a block"
 	case h.size == 0 || h.size > blockBytesMax:
 		return h, "the block's size is out of bounds"

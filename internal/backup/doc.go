@@ -34,6 +34,7 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -55,6 +56,8 @@ type Header struct {
 type Summary struct {
 	Header
 	Tenants TenantTotals
+	// Owner is set in a tenant's own backup, from release 0.4.0 on.
+	Owner *auth.TenantSettings
 	// Keys, Leases and KeysCRC are of the default tenant.
 	Keys   int64
 	Leases int64

@@ -14,12 +14,13 @@ import (
 // The versions of the format; a higher one is refused. versionPlain has no users and
 // roles, versionUsers begins with them. versionTimes is for histories: the times of their
 // revisions follow the users and roles, if there are any. versionTenants is versionUsers with
-// the sections of tenants.
+// the sections of tenants. versionOwner is versionPlain after the settings of its one tenant.
 const (
 	versionPlain   = 1
 	versionUsers   = 2
 	versionTimes   = 3
 	versionTenants = 4
+	versionOwner   = 5
 )
 
 // magic begins a backup, and historyMagic a history.
@@ -58,12 +59,15 @@ const (
 	kindTimes  kind = 5
 	kindTenant kind = 6
 	kindVoid   kind = 7
+	kindOwner  kind = 8
 )
 
 // mayFollow reports whether a block may come after one of another kind, 0 for the header.
 func (k kind) mayFollow(last kind, format uint32) bool {
 	needsTimes := format == versionTimes && (last == 0 || last == kindUsers)
 	switch {
+	case k == kindOwner || last == 0 && format == versionOwner:
+		return k == kindOwner && last == 0 && format == versionOwner
 	case k == kindUsers:
 		return last == 0 && format != versionPlain
 	case k == kindTimes || needsTimes:

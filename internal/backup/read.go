@@ -126,7 +126,7 @@ func (r *reader) header() error {
 		return err
 	}
 	h, format, problem := decodeHeader(buf[:])
-	newest := uint32(versionTenants)
+	newest := uint32(versionOwner)
 	if r.isHistory {
 		newest = versionTimes
 	}
@@ -209,6 +209,8 @@ func (r *reader) records(start int64, count int) error {
 			err = r.users(d)
 		case r.kind == kindTenant:
 			r.beginTenant(d)
+		case r.kind == kindOwner:
+			r.summary.Owner = decodeOwner(d)
 		case r.kind == kindVoid:
 			r.voidTenant(d)
 		default:

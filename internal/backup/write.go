@@ -29,6 +29,8 @@ type Options struct {
 	Progress func(Progress)
 	// Users returns the users and roles of the store. It is nil if the store has none.
 	Users func(context.Context) (*auth.Tables, error)
+	// Owner is set, in place of Users, if the store is a tenant.
+	Owner *auth.TenantSettings
 	// Tenants must be set if Users lists any. They are read after the store, each as of its
 	// current revision.
 	Tenants Tenants
@@ -109,7 +111,12 @@ func (j *job) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if j.out, err = newWriter(w, j.summary.Header, users); err != nil {
+	if j.summary.Owner = j.opts.Owner; j.opts.Owner != nil {
+		j.out, err = newTenantWriter(w, j.summary.Header, j.opts.Owner)
+	} else {
+		j.out, err = newWriter(w, j.summary.Header, users)
+	}
+	if err != nil {
 		return err
 	}
 	j.count(ctx)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"hash"
 	"hash/crc32"
@@ -63,6 +64,17 @@ func newWriter(
 		return b, err
 	}
 	return b, b.single(kindTimes, timeline.Line(times).Encode())
+}
+
+// newTenantWriter starts the backup of one tenant.
+func newTenantWriter(w io.Writer, h Header, owner *auth.TenantSettings) (*writer, error) {
+	b := &writer{w: w, sum: sha256.New()}
+	b.in = &b.main
+	if err := b.write(appendHeader(nil, h, versionOwner)); err != nil {
+		return nil, err
+	}
+	record, _ := json.Marshal(owner) // it has no type that can fail
+	return b, b.single(kindOwner, record)
 }
 
 // single writes a block of one record.

@@ -64,8 +64,12 @@ func (s *maintenanceServer) writeSnapshot(
 		}
 	}
 	defer s.snapshots.Release(tenant)
+	owner, err := s.api.users.BoundSettings(ctx)
+	if err != nil {
+		return 0, err
+	}
 	summary, err := etcdfile.Write(ctx, s.api.store, tables, file, etcdfile.Options{
-		Temp: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) },
+		Temp: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) }, Owner: owner,
 	})
 	return summary.Bytes, err
 }

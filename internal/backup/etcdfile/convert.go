@@ -1,6 +1,7 @@
 package etcdfile
 
 import (
+	"cmp"
 	"io"
 	"os"
 
@@ -10,19 +11,12 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
-// Found describes the tenant that FromBackup has written.
-type Found struct {
-	backup.Tenant
-	// Entry is its entry among the backup's users.
-	Entry auth.Tenant
-}
-
 // FromBackup writes one tenant of a backup to an empty file, as a snapshot without users. That is
 // compacted at the revision after the tenant's. From a backup without users, such as a tenant's
-// own, it takes all keys, and returns only their revision. name is for errors.
+// own, it takes all keys. It returns their revision. name is for errors.
 func FromBackup(
 	name string, src io.Reader, tenant string, file *os.File, opts Options,
-) (Found, error) {
+) (kv.Revision, error) {
 	var entry auth.Tenant
 	c := &converter{writer: newWriter(file, opts), sorter: filesort.New(opts.Temp)}
 	defer func() { c.sorter.Close() }()
@@ -43,15 +37,20 @@ func FromBackup(
 			return backup.Sink{}
 		}
 		c.found = t
+		c.opts.Owner = &auth.TenantSettings{
+			Name: t.Name, Prefix: entry.Prefix, QuotaBytes: t.QuotaBytes, Share: entry.Share,
+		}
 		return c.sink()
 	}
-	if _, err := backup.Read(name, src, to); err != nil {
-		return Found{}, err
+	sum, err := backup.Read(name, src, to)
+	if err != nil {
+		return 0, err
 	}
+	c.opts.Owner = cmp.Or(c.opts.Owner, sum.Owner)
 	if c.found.Revision == 0 {
-		return Found{}, backup.NoTenant(name, tenant)
+		return 0, backup.NoTenant(name, tenant)
 	}
-	return Found{c.found, entry}, c.write(file)
+	return c.found.Revision, c.write(file)
 }
 
 type converter struct {

@@ -37,6 +37,8 @@ type Summary struct {
 	Leases   int64
 	// Tables has the users and roles. It has no key to sign tokens.
 	Tables auth.Tables
+	// Owner is set in a snapshot of a tenant, from release 0.4.0 on. etcd ignores it.
+	Owner *auth.TenantSettings
 	// Bytes is the size of the file, and Checksum is the SHA-256 of the database in it.
 	Bytes    int64
 	Checksum [sha256.Size]byte
@@ -71,6 +73,7 @@ const (
 	keyFinished       = "finishedCompactRev"
 	keyStorageVersion = "storageVersion"
 	keyIndex          = "consistent_index"
+	keyOwner          = "tenantOfMiruvor"
 	keyTerm           = "term"
 	keyAuthEnabled    = "authEnabled"
 	keyAuthRevision   = "authRevision"

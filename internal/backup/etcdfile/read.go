@@ -3,6 +3,7 @@ package etcdfile
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -161,9 +162,12 @@ func (r *reader) each(bucket string, visit func(key, value []byte) error) (bool,
 	})
 }
 
-// meta reads the compacted revision. A compaction that was in progress counts as done.
+// meta reads the owner and the compacted revision. A compaction in progress counts as done.
 func (r *reader) meta() error {
 	_, err := r.each(bucketMeta, func(key, value []byte) error {
+		if string(key) == keyOwner && json.Unmarshal(value, &r.summary.Owner) != nil {
+			return r.corrupt("the tenant's settings are damaged")
+		}
 		if name := string(key); name != keyScheduled && name != keyFinished {
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,8 @@ type Options struct {
 	Temp string
 	// HasRoom, if not nil, is called periodically. An error aborts the snapshot.
 	HasRoom func() error
+	// Owner is set if the store is a tenant.
+	Owner *auth.TenantSettings
 	// PageBytes is about how much is read at once, 0 for 4 MiB.
 	PageBytes int
 }
@@ -139,6 +142,10 @@ func (w *writer) finish(b *bucketWriter) error {
 		b.add([]byte(keyScheduled), appendRevision(nil, rev, 0, false))
 	}
 	b.add([]byte(keyStorageVersion), []byte(storageVersion))
+	if w.summary.Owner = w.opts.Owner; w.opts.Owner != nil {
+		owner, _ := json.Marshal(w.opts.Owner) // it has no type that can fail
+		b.add([]byte(keyOwner), owner)
+	}
 	b.add([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, 1))
 	for _, empty := range []string{bucketAlarms, bucketCluster, bucketMembers, bucketRemoved} {
 		b.begin(empty)

@@ -70,6 +70,9 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 		return err
 	}
 	opts := backup.Options{Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node}
+	if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
+		return err
+	}
 	if tenant.Shard == kv.DefaultTenant {
 		opts.Users = func(context.Context) (*auth.Tables, error) {
 			t, err := s.cfg.Users.Tables(ctx, nil)

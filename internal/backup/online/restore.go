@@ -80,7 +80,7 @@ func (j *restoreJob) quota(ctx context.Context) (int64, error) {
 	if i := slices.IndexFunc(shards, isOld); i >= 0 {
 		return cmp.Or(j.opts.QuotaBytes, shards[i].QuotaBytes), nil
 	}
-	return cmp.Or(j.opts.QuotaBytes, j.src.quotaBytes), err
+	return cmp.Or(j.opts.QuotaBytes, j.src.saved.QuotaBytes), err
 }
 
 // firstRevision returns the revision at which the new shard has to begin.

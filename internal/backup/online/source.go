@@ -25,20 +25,19 @@ const sourceName = "the backup"
 type Source struct {
 	// old is the tenant to replace. It has only a name if there is none.
 	old auth.Tenant
-	// saved is the tenant's entry in a cluster's backup, and else zero.
-	saved auth.Tenant
+	// saved is zero if the file does not say whose it is.
+	saved auth.TenantSettings
 	// file is a temporary snapshot in etcd's format.
 	file *os.File
-	// revision is that of the keys. quotaBytes is 0 if the backup does not tell it.
-	revision   kv.Revision
-	quotaBytes int64
+	// revision is that of the keys.
+	revision kv.Revision
 }
 
 // Close deletes the temporary file.
 func (src *Source) Close() { filesort.Discard(src.file) }
 
-// Load reads a backup or an etcd snapshot, for the tenant of a name. Of a backup with users it
-// takes the one called from, by default that of the same name. It needs the role root.
+// Load reads a backup or an etcd snapshot, for the tenant of a name. It takes the keys of the
+// tenant from, by default that of the same name, and refuses another's. It needs the role root.
 func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (*Source, error) {
 	old, err := s.tenant(ctx, name)
 	if errors.Is(err, kv.ErrTenantNotFound) {
@@ -78,12 +77,10 @@ func (s *Service) load(
 	case etcdfile.Begins(head):
 		_, err = io.Copy(file, in)
 	default:
-		var found etcdfile.Found
-		found, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
-		src.revision, src.quotaBytes, src.saved = found.Revision, found.QuotaBytes, found.Entry
+		src.revision, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
 	}
 	if err == nil {
-		err = src.verify()
+		err = src.verify(from)
 	}
 	if errors.Is(err, kv.ErrCorrupt) { // the caller's file, not the cluster
 		err = kv.Invalid("%v", err)
@@ -96,12 +93,7 @@ func (s *Service) load(
 }
 
 // verify checks the file, and that a tenant with a prefix gets no keys that nobody could reach.
-func (src *Source) verify() error {
-	if src.old.Shard == 0 && src.old.Name == src.saved.Name && len(src.saved.Prefix) > 0 {
-		return kv.Invalid("the tenant had the prefix %q, and a new one would have none. First add "+
-			"its user and role anew, which makes the tenant; or restore it under another name "+
-			"with --from-tenant", src.saved.Prefix)
-	}
+func (src *Source) verify(from string) error {
 	check := func(v *etcdfile.Version) error {
 		if !bytes.HasPrefix(v.Key, src.old.Prefix) {
 			return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix %q; "+
@@ -111,7 +103,16 @@ func (src *Source) verify() error {
 	}
 	sum, err := etcdfile.Read(sourceName, src.file, etcdfile.Sink{Version: check})
 	src.revision = cmp.Or(src.revision, sum.Revision)
-	return err
+	if err != nil || sum.Owner == nil {
+		return err
+	}
+	src.saved = *sum.Owner
+	if src.old.Shard == 0 && src.old.Name == src.saved.Name && len(src.saved.Prefix) > 0 {
+		return kv.Invalid("the tenant had the prefix %q, and a new one would have none. First add "+
+			"its user and role anew, which makes the tenant; or restore it under another name "+
+			"with --from-tenant", src.saved.Prefix)
+	}
+	return src.saved.Check(sourceName, from)
 }
 
 const (

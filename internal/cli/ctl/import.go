@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -41,11 +42,11 @@ exits with 0, all is there. Start what you stopped with the new addresses.`
 type importCommand struct {
 	*Remote
 	*term.KeySyntax
-	from    sourceFlags
-	prefix  string
-	dryRun  bool
-	options etcdimport.Options
-	output  *term.Choice
+	from               sourceFlags
+	prefix, fromTenant string
+	dryRun             bool
+	options            etcdimport.Options
+	output             *term.Choice
 }
 
 func newImport() *cobra.Command {
@@ -67,6 +68,8 @@ func newImport() *cobra.Command {
 	m.options.Limits = kv.DefaultLimits
 	flags, o := cmd.Flags(), &m.options
 	flags.StringVar(&m.prefix, "prefix", "", "only the keys that begin with this")
+	flags.StringVar(&m.fromTenant, "from-tenant", "",
+		"`name` of the tenant in FILE, if it is not that of --tenant")
 	flags.BoolVar(&o.Follow, "follow", false, "after the copy, apply the changes of the source")
 	flags.DurationVar(&o.UntilIdle, "until-idle", 0,
 		"follow until everything is copied and the source has\nnot changed for this long")
@@ -96,7 +99,7 @@ func (m *importCommand) openSource(
 		defer in.Close()
 		file, err := etcdimport.OpenFile(cmd.Context(), func(c node.Config) error {
 			_, err := offline.Restore(cmd, c, in, repair.Backup{
-				WithoutUsers: true, Plain: true, Tenant: m.signIn.tenant,
+				WithoutUsers: true, Plain: true, Tenant: cmp.Or(m.fromTenant, m.signIn.tenant),
 			})
 			return err
 		})
@@ -104,6 +107,10 @@ func (m *importCommand) openSource(
 			return nil, nil, err
 		}
 		return file.Client, file, nil
+	}
+	if m.fromTenant != "" {
+		return nil, nil, term.Usagef("--from-tenant is for a file; in a running cluster, " +
+			"--from-user or --from-cert chooses the tenant")
 	}
 	client, err := m.from.open(cmd.Context(), m.timeout)
 	if err == nil && m.prefix == "" && m.from.hasTenants(cmd.Context()) {

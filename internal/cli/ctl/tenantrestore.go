@@ -48,7 +48,7 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 	}, 2)
 	cmd.ValidArgsFunction = nil // files
 	flags := cmd.Flags()
-	flags.StringVar(&c.from, "from-tenant", "", "`name` in the cluster's backup, or \"default\"")
+	flags.StringVar(&c.from, "from-tenant", "", "`name` of the tenant in FILE, or \"default\"")
 	flags.StringVar(&c.user, "for", "", "give the tenant to this existing `user`")
 	term.AddSize(flags, &c.quotaBytes, "quota", 0, "new limit for keys and values")
 	flags.Int64Var(&c.bump, "bump-revision", 0, "skip this many revisions, and compact")

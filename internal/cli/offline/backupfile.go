@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
@@ -29,7 +30,8 @@ type backupJSON struct {
 	Time     time.Time    `json:"time"`
 	Users    int          `json:"users"`
 
-	Tenants backup.TenantTotals `json:"tenants,omitzero"`
+	Owner   *auth.TenantSettings `json:"tenant,omitempty"`
+	Tenants backup.TenantTotals  `json:"tenants,omitzero"`
 	// Sections are listed by check alone.
 	Sections []sectionJSON `json:"tenant_list,omitempty"`
 }
@@ -39,6 +41,7 @@ func describeBackup(file string, sum backup.Summary) backupJSON {
 		File: file, Revision: sum.Revision, Keys: sum.Keys, Leases: sum.Leases,
 		Bytes: sum.Bytes, SHA256: hex.EncodeToString(sum.Checksum[:]),
 		Cluster: sum.Cluster, Time: sum.Time, Users: sum.Users, Tenants: sum.Tenants,
+		Owner: sum.Owner,
 	}
 }
 

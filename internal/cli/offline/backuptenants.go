@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // sectionJSON is a tenant in a backup.
@@ -31,8 +33,21 @@ func (s *sections) add(t backup.Tenant) backup.Sink {
 	}
 }
 
+// ownerFields says whose keys a file has, if it is a tenant's.
+func ownerFields(s *auth.TenantSettings) []term.Field {
+	if s == nil {
+		return nil
+	}
+	text := fmt.Sprintf("%q, with a quota of %s", s.Name, notation.Size(s.QuotaBytes))
+	if len(s.Prefix) > 0 {
+		text += fmt.Sprintf(" and the prefix %q", s.Prefix)
+	}
+	return []term.Field{{"tenant", text}}
+}
+
 // tenantFields describes the tenants of a backup, if it has any.
-func (b *backupJSON) tenantFields() (fields []term.Field) {
+func (b *backupJSON) tenantFields() []term.Field {
+	fields := ownerFields(b.Owner)
 	add := func(name, format string, args ...any) {
 		fields = append(fields, term.Field{name, fmt.Sprintf(format, args...)})
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -30,6 +31,8 @@ type snapshotJSON struct {
 	Sealed bool `json:"sealed"`
 	// CrashesEtcd is true if only Miruvor should restore it.
 	CrashesEtcd bool `json:"crashes_etcd,omitempty"`
+
+	Owner *auth.TenantSettings `json:"tenant,omitempty"`
 }
 
 // checkSnapshot verifies a snapshot of etcd and prints its summary. rest is the whole
@@ -83,7 +86,7 @@ func PrintSnapshot(out io.Writer, form *term.Choice, path string, sum *etcdfile.
 		Compacted: max(sum.Compacted, kv.FirstRevision), Versions: sum.Versions,
 		Leases: sum.Leases, Users: len(sum.Tables.Users), Bytes: sum.Bytes,
 		SHA256: hex.EncodeToString(sum.Checksum[:]), Sealed: sum.Sealed,
-		CrashesEtcd: sum.CrashesEtcd,
+		CrashesEtcd: sum.CrashesEtcd, Owner: sum.Owner,
 	}
 	if form.Value == term.OutputJSON {
 		return term.PrintJSON(out, s)
@@ -92,7 +95,7 @@ func PrintSnapshot(out io.Writer, form *term.Choice, path string, sum *etcdfile.
 	if !s.Sealed {
 		seal = "the file has none to compare it with"
 	}
-	return term.PrintFields(out, []term.Field{
+	return term.PrintFields(out, append([]term.Field{
 		{"file", s.File},
 		{"format", "a snapshot of etcd"},
 		{"revision", int64(s.Revision)},
@@ -102,5 +105,5 @@ func PrintSnapshot(out io.Writer, form *term.Choice, path string, sum *etcdfile.
 		{"users", s.Users},
 		{"bytes", s.Bytes},
 		{"sha256", s.SHA256 + ", " + seal},
-	})
+	}, ownerFields(s.Owner)...))
 }

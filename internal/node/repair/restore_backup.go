@@ -91,6 +91,9 @@ func (r *restorer) close() {
 
 // chooseIdentity sets the ID and the token of the new cluster.
 func (r *restorer) chooseIdentity(sum backup.Summary) error {
+	if err := sum.Owner.Check(r.from.Name, r.from.Tenant); err != nil && r.from.Tenant != "" {
+		return err
+	}
 	first := sum.Revision + r.from.Bump
 	if first > FirstRevisionMax {
 		return kv.Invalid("bump-revision: %d above %v leaves too few revisions, "+

@@ -44,7 +44,7 @@ func (r *restorer) scanEtcd() error {
 		err = r.chooseIdentity(backup.Summary{
 			Header: backup.Header{Revision: sum.Revision},
 			Leases: sum.Leases, Bytes: sum.Bytes, Checksum: sum.Checksum,
-			Users: len(sum.Tables.Users), AuthEnabled: sum.Tables.Enabled,
+			Users: len(sum.Tables.Users), AuthEnabled: sum.Tables.Enabled, Owner: sum.Owner,
 		})
 	}
 	if err != nil {
