@@ -100,7 +100,7 @@ var unlogged = []string{
 	"Close", "Open", "HasAuditLog",
 	"State",       // everybody may know whether authentication is enabled
 	"RequireUser", // a part of calls that are logged
-	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf",
+	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",
 	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
 	"RequireOutsider", // scrapes of metrics
 	"Account", "KnownAccount", "WithShare",

@@ -33,6 +33,8 @@ type Viewer struct {
 	User   string
 	Keys   kv.RangeSet
 	Tenant kv.ShardID
+	// Chosen keeps a viewer without a User to the requests in Tenant.
+	Chosen bool
 }
 
 func (v Viewer) sees(keys kv.Range) bool { return v.User == "" || v.Keys.Overlaps(keys) }
@@ -57,12 +59,16 @@ type Source struct {
 type question[Q any] struct {
 	User   string     `json:"user"`
 	Tenant kv.ShardID `json:"tenant,omitempty"`
+	Chosen bool       `json:"chosen,omitempty"`
 	Query  Q          `json:"query"`
 }
 
 // made reports whether the requests of a user in a tenant are the viewer's to see.
 func (v Viewer) made(user string, tenant kv.ShardID) bool {
-	return v.User == "" || v.User == user && v.Tenant == tenant
+	if v.User == "" {
+		return !v.Chosen || v.Tenant == tenant
+	}
+	return v.User == user && v.Tenant == tenant
 }
 
 func answerJSON[Q, A any](c Cluster, topic string, f func(Viewer, Q) A) {
@@ -71,17 +77,17 @@ func answerJSON[Q, A any](c Cluster, topic string, f func(Viewer, Q) A) {
 		if json.Unmarshal(data, &q) != nil {
 			return nil // the asking node reports that it can't read this
 		}
-		return encode(f(Viewer{User: q.User, Tenant: q.Tenant}, q.Query))
+		return encode(f(Viewer{User: q.User, Tenant: q.Tenant, Chosen: q.Chosen}, q.Query))
 	})
 }
 
 // gather asks all nodes, and passes their answers to take in the order of their IDs. The answer
 // of a Source with an error is empty.
 func gather[Q, A any](
-	ctx context.Context, c Cluster, topic string, q question[Q], take func(Source, *A),
+	ctx context.Context, c Cluster, topic string, v Viewer, query Q, take func(Source, *A),
 ) Scope {
-	scope := Scope{OnlyUser: q.User}
-	answers := c.AskAll(ctx, topic, encode(q))
+	scope := Scope{OnlyUser: v.User}
+	answers := c.AskAll(ctx, topic, encode(question[Q]{v.User, v.Tenant, v.Chosen, query}))
 	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.Node, b.Node) })
 	for _, a := range answers {
 		from, answer := Source{ID: a.Node, Name: a.Name}, new(A)

@@ -62,7 +62,7 @@ func (m *Meter) Slow(ctx context.Context, v Viewer, q SlowQuery) SlowReport {
 			}
 		}
 	}
-	report.Scope = gather(ctx, m.node, slowTopic, question[SlowQuery]{v.User, v.Tenant, q}, take)
+	report.Scope = gather(ctx, m.node, slowTopic, v, q, take)
 	newestFirst := func(a, b *SlowRequest) int { return b.Time.Compare(a.Time) }
 	slices.SortStableFunc(report.Requests, newestFirst)
 	report.Requests = report.Requests[:min(len(report.Requests), q.Limit)]

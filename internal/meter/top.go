@@ -140,7 +140,7 @@ func (m *Meter) Top(ctx context.Context, v Viewer, q TopQuery) TopReport {
 			*all[i] = append(*all[i], *rows...)
 		}
 	}
-	report.Scope = gather(ctx, m.node, topTopic, question[TopQuery]{v.User, v.Tenant, q}, take)
+	report.Scope = gather(ctx, m.node, topTopic, v, q, take)
 	for _, rows := range []*[]Row{&report.Prefixes, &report.Callers} {
 		*rows = withoutRepeats(sumByName(slices.DeleteFunc(*rows, func(r Row) bool {
 			return !v.sees(kv.PrefixRange([]byte(r.Name)))
@@ -174,6 +174,7 @@ func (m *Meter) ownTop(v Viewer, q TopQuery) (t Tables) {
 }
 
 func (t *Tables) addPeriod(p *period, v Viewer, over time.Duration) {
+	seesAll := v.User == "" && !v.Chosen
 	for i, rows := range t.byDimension() {
 		for key, counted := range p.tables[i] {
 			if !v.made(key.user, key.tenant) {
@@ -183,13 +184,14 @@ func (t *Tables) addPeriod(p *period, v Viewer, over time.Duration) {
 			if i == byCaller {
 				row.User, row.Address = key.user, key.host
 			}
+			if i == byUser && !seesAll {
+				t.Total.add(counted.row("", over))
+			}
 			*rows = append(*rows, row)
 		}
 	}
-	if v.User == "" {
+	if seesAll {
 		t.Total.add(p.total.row("", over))
-	} else if own := p.tables[byUser][rowKey{v.User, "", v.User, v.Tenant}]; own != nil {
-		t.Total.add(own.row("", over))
 	}
 }
 

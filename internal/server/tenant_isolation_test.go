@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -53,7 +54,8 @@ var tenantRoutes = regexp.MustCompile(`^\w+ /(read|write|update|delete)/` +
 	`|^GET /(|openapi.json|v1/(auth|backup|status|cluster|shards|nodes|nodes/\{\w+\}|slow|top))$`)
 
 // TestTenantIsolation makes every call of every protocol as a tenant. Those that are not listed
-// must be refused. No answer tells of another tenant, and none of these changes.
+// must be refused. No answer tells of another tenant, and none of these changes. The same holds for
+// root, if it names a tenant.
 func TestTenantIsolation(t *testing.T) {
 	l, ctx := newLandlord(t), t.Context()
 	l.addPrefix("secret")
@@ -76,10 +78,36 @@ func TestTenantIsolation(t *testing.T) {
 		l.callAllRoutes(token)
 	}
 	l.callAllRoutes("")
+	must(l.CreateTenant(ctx, kvjson.TenantRequest{Name: "cat", Password: "cat"}))
+	l.callAllAsRootIn("cat")
 	for tenant := range others {
 		resp := must(l.Range(httpclient.InTenant(ctx, tenant), kv.RangeRequest{}))
 		if len(resp.KVs) != 1 || resp.Revision != revisions[tenant] {
 			t.Errorf("the tenant %s has changed: %+v", tenant, resp)
+		}
+	}
+}
+
+// callAllAsRootIn checks that each call acts in the tenant that root names, or is refused for it.
+func (l *landlord) callAllAsRootIn(tenant string) {
+	ctx, token := l.signIn("root")
+	for route, code := range l.callExamples(token, tenant) {
+		honors := tenantRoutes.MatchString(route) || route == "POST /v1/promote"
+		if !honors && code != http.StatusBadRequest {
+			l.t.Errorf("%s ignores the tenant: %d", route, code)
+		}
+	}
+	for route, code := range l.callExamples(token, "missing") {
+		if code < http.StatusBadRequest && route != "GET /" {
+			l.t.Errorf("%s accepts a tenant that does not exist: %d", route, code)
+		}
+	}
+	ctx = metadata.AppendToOutgoingContext(ctx, kvjson.TenantHeader, tenant)
+	for name, m := range allMethods {
+		answer := l.callMethod(ctx, m, requestFor(m, tenant))
+		_, honors := tenantMethods[name]
+		if l.expectNoSecret(name, answer); strings.Contains(answer, "does not act") == honors {
+			l.t.Errorf("%s as root: %.300s", name, answer)
 		}
 	}
 }
@@ -90,7 +118,8 @@ func (l *landlord) expectNoSecret(call, answer string) {
 	}
 }
 
-func (l *landlord) callAllMethods(ctx context.Context, user, token string) {
+// allMethods yields the gRPC methods, with names as in tenantMethods.
+func allMethods(yield func(string, protoreflect.MethodDescriptor) bool) {
 	for _, service := range []protoreflect.FullName{
 		"etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
 		"etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election",
@@ -100,16 +129,23 @@ func (l *landlord) callAllMethods(ctx context.Context, user, token string) {
 		methods := described.(protoreflect.ServiceDescriptor).Methods()
 		for i := range methods.Len() {
 			m := methods.Get(i)
-			name := fmt.Sprint(service.Name(), ".", m.Name())
-			request := requestFor(m, user)
-			answer := l.callMethod(ctx, m, request)
-			path, allowed := tenantMethods[name]
-			if strings.Contains(answer, "permission denied") == allowed {
-				l.t.Errorf("%s as %s: %.300s", name, user, answer)
+			if !yield(fmt.Sprint(service.Name(), ".", m.Name()), m) {
+				return
 			}
-			if l.expectNoSecret(name, answer); path != "" {
-				l.callRoute("POST", "/v3/"+path, token, must(protojson.Marshal(request)))
-			}
+		}
+	}
+}
+
+func (l *landlord) callAllMethods(ctx context.Context, user, token string) {
+	for name, m := range allMethods {
+		request := requestFor(m, user)
+		answer := l.callMethod(ctx, m, request)
+		path, allowed := tenantMethods[name]
+		if strings.Contains(answer, "permission denied") == allowed {
+			l.t.Errorf("%s as %s: %.300s", name, user, answer)
+		}
+		if l.expectNoSecret(name, answer); path != "" {
+			l.callRoute("POST", "/v3/"+path, token, "", must(protojson.Marshal(request)))
 		}
 	}
 }
@@ -141,7 +177,7 @@ func (l *landlord) callMethod(
 	kind := &grpc.StreamDesc{ServerStreams: true, ClientStreams: m.IsStreamingClient()}
 	path := fmt.Sprint("/", m.Parent().FullName(), "/", m.Name())
 	stream := must(l.conn.NewStream(ctx, kind, path))
-	must(0, stream.SendMsg(request))
+	_ = stream.SendMsg(request) // a refusal may come first; RecvMsg returns any error
 	var text strings.Builder
 	for {
 		response := dynamicpb.NewMessage(m.Output())
@@ -152,8 +188,9 @@ func (l *landlord) callMethod(
 	}
 }
 
-// callAllRoutes sends the examples of openapi.json, and asks the health checks.
-func (l *landlord) callAllRoutes(token string) {
+// callExamples sends the examples of openapi.json, and returns the status code of each route.
+func (l *landlord) callExamples(token, tenant string) map[string]int {
+	codes := map[string]int{}
 	var described struct {
 		Paths map[string]map[string]json.RawMessage
 	}
@@ -179,23 +216,31 @@ func (l *landlord) callAllRoutes(token string) {
 			if strings.HasSuffix(pattern, "/rewind") {
 				path += "?revision=1"
 			}
-			code := l.callRoute(method, path, token, body)
-			refused := code == http.StatusForbidden || code == http.StatusUnauthorized
-			if !refused && !tenantRoutes.MatchString(method+" "+pattern) {
-				l.t.Errorf("%s %s is not refused: %d", method, pattern, code)
-			}
+			codes[method+" "+pattern] = l.callRoute(method, path, token, tenant, body)
+		}
+	}
+	return codes
+}
+
+// callAllRoutes sends the examples, and asks the health checks.
+func (l *landlord) callAllRoutes(token string) {
+	for route, code := range l.callExamples(token, "") {
+		refused := code == http.StatusForbidden || code == http.StatusUnauthorized
+		if !refused && !tenantRoutes.MatchString(route) {
+			l.t.Errorf("%s is not refused: %d", route, code)
 		}
 	}
 	for _, path := range []string{"/health", "/livez?verbose", "/readyz?verbose", "/version"} {
-		l.callRoute("GET", path, token, nil)
+		l.callRoute("GET", path, token, "", nil)
 	}
 }
 
 // callRoute checks an answer for secrets, and returns its status code.
-func (l *landlord) callRoute(method, path, token string, body []byte) int {
+func (l *landlord) callRoute(method, path, token, tenant string, body []byte) int {
 	url := "http://" + l.config.Client + path
 	req := must(http.NewRequestWithContext(l.t.Context(), method, url, bytes.NewReader(body)))
 	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set(kvjson.TenantHeader, tenant)
 	req.Close = true
 	resp := must(http.DefaultClient.Do(req))
 	defer resp.Body.Close()

@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -68,6 +69,11 @@ func (g *admitter) Admit(
 ) (grpcserver.Slot, error) {
 	if err := g.check(md); err != nil {
 		return nil, err
+	}
+	if asked := md[tenantKey]; len(asked) > 0 && !actsInTenant(method) {
+		if err := auth.RefuseTenant("this call", strings.Join(asked, ",")); err != nil {
+			return nil, toEtcdError(err)
+		}
 	}
 	var account *admission.Account
 	if g.users != nil && !g.users.Open() {

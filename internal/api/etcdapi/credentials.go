@@ -19,6 +19,19 @@ const LinkAddress = "bufconn"
 // tenantKey is the metadata that names the tenant in which root acts.
 const tenantKey = "miruvor-tenant"
 
+// actsInTenant reports whether a method honors tenantKey, or has the same answer for all tenants.
+func actsInTenant(name string) bool {
+	switch service, method, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/"); service {
+	case "etcdserverpb.Auth":
+		return method == "Authenticate" || method == "AuthStatus"
+	case "etcdserverpb.Cluster":
+		return method == "MemberList"
+	case "etcdserverpb.Maintenance":
+		return method != "MoveLeader" && method != "Downgrade"
+	}
+	return true
+}
+
 // withCredentials adds a call's credentials and account to ctx. Unary calls skip this while
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.

@@ -22,9 +22,9 @@ type backupAPI struct {
 
 func (a *backupAPI) backupRoutes() []route {
 	return []route{
-		{"/v1/backup", []method{{"GET", a.orAt(0, a.backup)}}},
-		{tenantRoute + "{id}/restore", []method{{"POST", a.restoreTenant}}},
-		{tenantRoute + "{id}/rewind", []method{{"POST", a.rewindTenant}}},
+		{"/v1/backup", inTenant, []method{{"GET", a.orAt(0, a.backup)}}},
+		{tenantRoute + "{id}/restore", inPath, []method{{"POST", a.restoreTenant}}},
+		{tenantRoute + "{id}/rewind", inPath, []method{{"POST", a.rewindTenant}}},
 	}
 }
 

@@ -21,11 +21,15 @@ const nodeRoute = "/v1/nodes/"
 // nodeRoutes returns the routes for the nodes of the cluster, and its shards.
 func (a *clusterAPI) nodeRoutes() []route {
 	return []route{
-		{"/v1/shards", []method{{"GET", a.listShards}, {"POST", withClientTimeout(a.splitShard)}}},
-		{shardRoute + "{shard}", []method{{"PATCH", withClientTimeout(a.moveShard)}}},
-		{"/v1/shards/merge", []method{{"POST", withClientTimeout(a.mergeShard)}}},
-		{"/v1/nodes", []method{{"GET", a.listNodes}, {"POST", withClientTimeout(a.addNode)}}},
-		{nodeRoute + "{node}", []method{
+		{"/v1/shards", shownInTenant, []method{
+			{"GET", a.listShards}, {"POST", withClientTimeout(a.splitShard)},
+		}},
+		{shardRoute + "{shard}", ofCluster, []method{{"PATCH", withClientTimeout(a.moveShard)}}},
+		{"/v1/shards/merge", ofCluster, []method{{"POST", withClientTimeout(a.mergeShard)}}},
+		{"/v1/nodes", shownInTenant, []method{
+			{"GET", a.listNodes}, {"POST", withClientTimeout(a.addNode)},
+		}},
+		{nodeRoute + "{node}", shownInTenant, []method{
 			{"GET", withClientTimeout(a.getNode)},
 			{"PATCH", withClientTimeout(a.changeNode)},
 			{"DELETE", withClientTimeout(a.removeNode)},

@@ -19,6 +19,7 @@ type route struct {
 	// it; only an {id} has no "/". A pattern that ends in "/" matches everything below
 	// it. The first pattern that matches counts.
 	pattern string
+	scope   scope
 	methods []method
 }
 
@@ -31,49 +32,56 @@ type method struct {
 // routes returns all routes of the API.
 func (a *api) routes(opts Options) []route {
 	watches := &watchAPI{api: a}
-	cluster := &clusterAPI{
-		api: a, maintainer: opts.Maintainer, nodes: opts.Nodes, refreshMap: opts.RefreshMap,
-	}
 	routes := []route{
-		{"/v1/kv", []method{
+		{"/v1/kv", inTenant, []method{
 			{"GET", a.orAt(0, a.reading(a.listKeys))}, {"DELETE", a.writing(a.deleteKeys)},
 		}},
-		{keyRoute + "{key}", []method{
+		{keyRoute + "{key}", inTenant, []method{
 			{"GET", a.orAt(0, a.reading(a.getKey))},
 			{"HEAD", a.orAt(0, a.reading(a.getKey))},
 			{"PUT", a.writing(a.putKey)},
 			{"DELETE", a.writing(a.deleteKey)},
 		}},
-		{"/v1/folders", []method{{"GET", a.reading(a.listFolder)}}},
-		{"/v1/txn", []method{{"POST", a.writing(a.txn)}}},
-		{watchRoute, []method{{"GET", a.orAt(1, watches.watch)}}},
-		{watchRoute + "/{name}" + progressSuffix, []method{{"POST", watches.askProgress}}},
-		{"/v1/leases", []method{
+		{"/v1/folders", inTenant, []method{{"GET", a.reading(a.listFolder)}}},
+		{"/v1/txn", inTenant, []method{{"POST", a.writing(a.txn)}}},
+		{watchRoute, inTenant, []method{{"GET", a.orAt(1, watches.watch)}}},
+		{watchRoute + "/{name}" + progressSuffix, inTenant, []method{
+			{"POST", watches.askProgress},
+		}},
+		{"/v1/leases", inTenant, []method{
 			{"GET", a.listLeases}, {"POST", a.writing(a.grantLease)},
 		}},
-		{leaseRoute + "{id}" + keepAliveSuffix, []method{{"POST", a.keepAlive}}},
-		{leaseRoute + "{id}", []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
-		{"/v1/promote", []method{{"POST", a.promoteCluster}}},
-		{"/v1/compact", []method{{"POST", a.compact}}},
-		{"/v1/revision", []method{{"GET", a.revisionAt}, {"POST", a.bumpRevision}}},
-		{"/v1/du", []method{{"GET", a.diskUsage}}},
-		{"/v1/history", []method{{"GET", a.orAt(0, a.history)}}},
-		{"/v1/undo", []method{{"GET", a.undo}, {"POST", a.undo}}},
-		{"/v1/status", []method{{"GET", a.status}}},
+		{leaseRoute + "{id}" + keepAliveSuffix, inTenant, []method{{"POST", a.keepAlive}}},
+		{leaseRoute + "{id}", inTenant, []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
+		{"/v1/promote", inTenant, []method{{"POST", a.promoteCluster}}},
+		{"/v1/compact", inTenant, []method{{"POST", a.compact}}},
+		{"/v1/revision", inTenant, []method{{"GET", a.revisionAt}, {"POST", a.bumpRevision}}},
+		{"/v1/du", inTenant, []method{{"GET", a.diskUsage}}},
+		{"/v1/history", inTenant, []method{{"GET", a.orAt(0, a.history)}}},
+		{"/v1/undo", inTenant, []method{{"GET", a.undo}, {"POST", a.undo}}},
+		{"/v1/status", inTenant, []method{{"GET", a.status}}},
 
-		{"/", []method{{"GET", a.index}}},
-		{readRoute + "{key}", []method{{"GET", a.reading(a.originalRead)}}},
-		{writeRoute + "{key}/{value}", []method{{"POST", a.writing(a.originalWrite)}}},
-		{updateRoute + "{key}/{value}", []method{{"PUT", a.writing(a.originalUpdate)}}},
-		{deleteRoute + "{key}", []method{{"DELETE", a.writing(a.originalDelete)}}},
+		{"/", anyTenant, []method{{"GET", a.index}}},
+		{readRoute + "{key}", inTenant, []method{{"GET", a.reading(a.originalRead)}}},
+		{writeRoute + "{key}/{value}", inTenant, []method{{"POST", a.writing(a.originalWrite)}}},
+		{updateRoute + "{key}/{value}", inTenant, []method{{"PUT", a.writing(a.originalUpdate)}}},
+		{deleteRoute + "{key}", inTenant, []method{{"DELETE", a.writing(a.originalDelete)}}},
 
-		{"/metrics", []method{{"GET", a.metricsHandler(opts.Registry)}}},
-		{"/openapi.json", []method{{"GET", a.openAPI}}},
+		{"/metrics", ofCluster, []method{{"GET", a.metricsHandler(opts.Registry)}}},
+		{"/openapi.json", anyTenant, []method{{"GET", a.openAPI}}},
+	}
+	return append(routes, a.optionalRoutes(opts)...)
+}
+
+// optionalRoutes returns the routes that need a part of the options.
+func (a *api) optionalRoutes(opts Options) (routes []route) {
+	cluster := &clusterAPI{
+		api: a, maintainer: opts.Maintainer, nodes: opts.Nodes, refreshMap: opts.RefreshMap,
 	}
 	if opts.Maintainer != nil {
-		routes = append(routes, route{"/v1/alarms", []method{
+		routes = append(routes, route{"/v1/alarms", inTenant, []method{
 			{"GET", cluster.listAlarms}, {"DELETE", cluster.clearAlarms},
-		}}, route{"/v1/cluster", []method{{"GET", cluster.cluster}}})
+		}}, route{"/v1/cluster", inTenant, []method{{"GET", cluster.cluster}}})
 	}
 	if opts.Nodes != nil {
 		routes = append(routes, cluster.nodeRoutes()...)
@@ -86,15 +94,17 @@ func (a *api) routes(opts Options) []route {
 		routes = append(routes, (&backupAPI{a, opts.Backups}).backupRoutes()...)
 	}
 	if opts.Meter != nil {
-		routes = append(routes, route{"/v1/slow", []method{{"GET", a.slow}}},
-			route{"/v1/top", []method{{"GET", a.top}}})
+		routes = append(routes, route{"/v1/slow", inTenant, []method{{"GET", a.slow}}},
+			route{"/v1/top", inTenant, []method{{"GET", a.top}}})
 	}
 	if opts.Samples != nil {
 		routes = append(routes,
-			route{"/v1/samples", []method{{"GET", a.listSamples(opts.Samples)}}})
+			route{"/v1/samples", ofCluster, []method{{"GET", a.listSamples(opts.Samples)}}})
 	}
 	if opts.Profiles != nil {
-		routes = append(routes, route{pprofRoute, []method{{"GET", a.profile(opts.Profiles)}}})
+		routes = append(routes, route{pprofRoute, ofCluster, []method{
+			{"GET", a.profile(opts.Profiles)},
+		}})
 	}
 	return routes
 }
@@ -159,6 +169,9 @@ func (rt *router) find(r *http.Request) (pattern string, handle handler) {
 	}
 	for _, m := range found.methods {
 		if m.name == r.Method || (m.name == http.MethodGet && r.Method == http.MethodHead) {
+			if err := found.scope.check(r); err != nil {
+				return found.pattern, func(http.ResponseWriter, *http.Request) error { return err }
+			}
 			return found.pattern, m.handle
 		}
 	}

@@ -23,11 +23,11 @@ type tenantAPI struct{ *api }
 
 func (a *tenantAPI) tenantRoutes() []route {
 	return []route{
-		{"/v1/tenants", []method{{"GET", a.listTenants}, {"POST", a.createTenant}}},
-		{tenantRoute + "{id}", []method{
+		{"/v1/tenants", ofCluster, []method{{"GET", a.listTenants}, {"POST", a.createTenant}}},
+		{tenantRoute + "{id}", inPath, []method{
 			{"GET", a.getTenant}, {"PATCH", a.patchTenant}, {"DELETE", a.deleteTenant},
 		}},
-		{tenantRoute + "{id}" + promoteSuffix, []method{{"POST", a.promoteTenant}}},
+		{tenantRoute + "{id}" + promoteSuffix, inPath, []method{{"POST", a.promoteTenant}}},
 	}
 }
 

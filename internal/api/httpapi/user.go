@@ -22,18 +22,18 @@ type userAPI struct{ *api }
 // userRoutes returns the routes for users and roles.
 func (a *userAPI) userRoutes() []route {
 	return []route{
-		{"/v1/auth", []method{{"GET", a.getAuth}, {"PUT", a.putAuth}}},
-		{"/v1/auth/token", []method{{"POST", a.postToken}}},
-		{"/v1/auth/export", []method{{"GET", a.exportUsers}}},
-		{"/v1/users", []method{{"GET", a.listUsers}}},
-		{userRoute + "{name}", []method{
+		{"/v1/auth", ofCluster, []method{{"GET", a.getAuth}, {"PUT", a.putAuth}}},
+		{"/v1/auth/token", anyTenant, []method{{"POST", a.postToken}}},
+		{"/v1/auth/export", ofCluster, []method{{"GET", a.exportUsers}}},
+		{"/v1/users", ofCluster, []method{{"GET", a.listUsers}}},
+		{userRoute + "{name}", ofCluster, []method{
 			{"GET", a.getUser},
 			{"PUT", a.putUser},
 			{"PATCH", a.patchUser},
 			{"DELETE", a.deleteUser},
 		}},
-		{"/v1/roles", []method{{"GET", a.listRoles}}},
-		{roleRoute + "{name}", []method{
+		{"/v1/roles", ofCluster, []method{{"GET", a.listRoles}}},
+		{roleRoute + "{name}", ofCluster, []method{
 			{"GET", a.getRole},
 			{"PUT", a.putRole},
 			{"PATCH", a.patchRole},

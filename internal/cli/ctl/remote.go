@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,7 @@ func AddRemote(cmd *cobra.Command) *Remote {
 		if err := r.signIn.complete(cmd); err != nil {
 			return err
 		}
-		return r.check()
+		return cmp.Or(checkScope(cmd, args, r.signIn.tenant), r.check())
 	}
 	return r
 }
