@@ -73,6 +73,10 @@ func (in *Inspector) run(
 		if j.scope.Revision, err = timeline.Current(ctx, in.Cluster); err != nil {
 			return err
 		}
+		tenants, err := in.Users.OmittedTenants(ctx, false)
+		if j.scope.OmittedTenants = len(tenants); err != nil {
+			return err
+		}
 		return work(j)
 	}
 	if in.Users == nil {

@@ -31,6 +31,9 @@ func (in *Inspector) Usage(
 	t.report.Folders = []kvjson.Usage{}
 	err := in.run(ctx, "DiskUsage", kv.PrefixRange(req.Prefix), func(j *job) error {
 		t.report.Scope = j.scope
+		if err := j.addTenants(ctx, &t.report, req.Limit); err != nil {
+			return err
+		}
 		j.countKeys(ctx, p)
 		return j.scan(ctx, &wire.ListVersions{}, func(versions []wire.Version) error {
 			for _, v := range versions {
@@ -155,4 +158,20 @@ func (t *usageTree) finish() *kvjson.DiskUsage {
 	t.report.Total = t.open[0].Usage
 	t.report.Total.Prefix, t.report.Total.PrefixBase64 = kvjson.Split(t.req.Prefix)
 	return &t.report
+}
+
+// addTenants lists the largest of the tenants that the job leaves out, if their size is known.
+func (j *job) addTenants(ctx context.Context, to *kvjson.DiskUsage, limit int) error {
+	shards, err := j.Users.OmittedTenants(ctx, true)
+	for i := range shards {
+		if s := &shards[i]; s.State.Shard.ID == s.ID {
+			to.Tenants = append(to.Tenants,
+				kvjson.TenantUsage{Name: s.Name, Keys: s.State.Keys, Bytes: s.State.Bytes})
+		}
+	}
+	slices.SortStableFunc(to.Tenants, func(a, b kvjson.TenantUsage) int {
+		return cmp.Compare(b.Bytes, a.Bytes)
+	})
+	to.Tenants = to.Tenants[:min(len(to.Tenants), limit)]
+	return err
 }

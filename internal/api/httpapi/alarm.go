@@ -68,6 +68,16 @@ func (a *clusterAPI) alarmsOf(r *http.Request) (func(kv.Alarm) bool, error) {
 const nodeMax = 1 << 53
 
 func (a *clusterAPI) answerAlarms(w http.ResponseWriter, r *http.Request, alarms []kv.Alarm) error {
+	shards, err := a.users.OmittedTenants(r.Context(), true)
+	if err != nil {
+		return err
+	}
+	j := kvjson.NewAlarms(alarms)
+	for i := range shards {
+		if s := &shards[i]; len(s.State.Alarms) > 0 {
+			j.Tenants = append(j.Tenants, kvjson.TenantAlarms{Name: s.Name, Alarms: s.State.Alarms})
+		}
+	}
 	setRevision(w.Header(), a.lastSeen(r))
-	return answerLine(w, r, http.StatusOK, kvjson.NewAlarms(alarms))
+	return answerLine(w, r, http.StatusOK, j)
 }

@@ -17,6 +17,13 @@ func (c *Client) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 	return c.alarms(ctx, &call{method: http.MethodGet, path: alarmsPath})
 }
 
+// TenantAlarms returns the alarms in the tenants that Alarms and ClearAlarms leave out.
+func (c *Client) TenantAlarms(ctx context.Context) ([]kvjson.TenantAlarms, error) {
+	var j kvjson.Alarms
+	err := c.doJSON(ctx, &call{method: http.MethodGet, path: alarmsPath}, &j)
+	return j.Tenants, err
+}
+
 // ClearAlarms clears the alarms of a node and of a kind, and returns those that were
 // raised. 0 stands for all nodes, or all kinds.
 func (c *Client) ClearAlarms(ctx context.Context, of kv.Alarm) ([]kv.Alarm, error) {

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -76,12 +77,27 @@ func (c *alarmCommand) show(
 		if err != nil {
 			return err
 		}
-		out := cmd.OutOrStdout()
-		if c.output.Value == term.OutputJSON {
-			return term.PrintJSON(out, kvjson.NewAlarms(alarms))
+		j := kvjson.NewAlarms(alarms)
+		if j.Tenants, err = client.TenantAlarms(ctx); err != nil {
+			return err
 		}
-		return term.PrintLines(out, alarms, func(a kv.Alarm) string {
-			return fmt.Sprintf("node %d: %v", uint64(a.Node), a.Kind)
-		})
+		if c.output.Value == term.OutputJSON {
+			return term.PrintJSON(cmd.OutOrStdout(), j)
+		}
+		return term.PrintLines(cmd.OutOrStdout(), alarmLines(j), strings.Clone)
 	})
+}
+
+func alarmLines(j kvjson.Alarms) (lines []string) {
+	for _, a := range j.Alarms {
+		lines = append(lines, fmt.Sprintf("node %d: %v", uint64(a.Node), a.Kind))
+	}
+	for _, t := range j.Tenants {
+		for _, a := range t.Alarms {
+			lines = append(lines, fmt.Sprintf(
+				"tenant %s: %v, which stays until miruvor alarm disarm --tenant %[1]s",
+				t.Name, a.Kind))
+		}
+	}
+	return lines
 }

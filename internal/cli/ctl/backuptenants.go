@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -54,18 +53,4 @@ func (b *backupCommand) download(
 			"its own revisions; --tenant NAME writes the past of one")
 	}
 	return sum, err
-}
-
-// noteTenants tells root that a command has left out the tenants.
-func (r *Remote) noteTenants(cmd *cobra.Command) {
-	if r.signIn.tenant != "" {
-		return
-	}
-	_ = r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-		if tenants, _ := client.Tenants(ctx); len(tenants) > 0 { // others may not list them
-			fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: the keys of tenants are left out; "+
-				"choose one with --tenant, or save all with miruvor backup")
-		}
-		return nil
-	})
 }

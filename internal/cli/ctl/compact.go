@@ -23,7 +23,7 @@ func newCompact() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compact REVISION",
 		Short: "Delete history older than a revision",
-		Long: `Delete the history older than a revision, in the whole cluster. The newest version
+		Long: `Delete the history older than a revision, on all nodes. The newest version
 of each key stays. Reads and watches below that revision are refused from then on;
 the space is reclaimed in the background. It prints the cluster's current revision.`,
 		Example:           "  miruvor compact 1000\n  miruvor compact --at '1 hour ago'",
@@ -68,6 +68,7 @@ func (c *compactCommand) run(cmd *cobra.Command, args []string) (err error) {
 		if err != nil {
 			return err
 		}
+		c.noteTenants(cmd, "")
 		if c.output.Value == term.OutputJSON {
 			return term.PrintJSON(cmd.OutOrStdout(),
 				kvjson.Compacted{Revision: current, Compacted: kv.Revision(oldest)})

@@ -89,5 +89,15 @@ func (d *duCommand) print(out io.Writer, r *kvjson.DiskUsage) error {
 	if row(r.Total, "(total)"); r.Omitted > 0 {
 		fmt.Fprintf(table, "%s more are not shown; see --limit\n", notation.Grouped(r.Omitted))
 	}
+	if len(r.Tenants) > 0 {
+		fmt.Fprintln(table, "\nKEYS\tWITH HISTORY\t  TENANT")
+	}
+	for _, t := range r.Tenants {
+		fmt.Fprintf(table, "%s\t%s\t  %s\n", notation.Grouped(t.Keys), notation.Size(t.Bytes),
+			t.Name)
+	}
+	if more := r.OmittedTenants - len(r.Tenants); more > 0 {
+		fmt.Fprintf(table, "%d more of the tenants are not shown; see miruvor tenant list\n", more)
+	}
 	return table.Flush()
 }

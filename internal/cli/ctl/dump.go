@@ -65,7 +65,7 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 			}
 			err := s.run(cmd, nil)
 			if err == nil && !slices.ContainsFunc(rangeFlags, cmd.Flags().Changed) {
-				s.noteTenants(cmd)
+				s.noteTenants(cmd, ", or save all with miruvor backup")
 			}
 			return err
 		},

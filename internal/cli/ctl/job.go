@@ -58,6 +58,9 @@ func noteScope(cmd *cobra.Command, s kvjson.Scope) {
 	if s.Restricted {
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: this covers only the keys that you may read")
 	}
+	if s.OmittedTenants > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), onlyDefault)
+	}
 }
 
 // countOfKeys returns "1 key" or "1,500 keys".

@@ -1,10 +1,13 @@
 package ctl
 
 import (
+	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/cli/term"
 )
@@ -59,4 +62,19 @@ func checkScope(cmd *cobra.Command, args []string, tenant string) error {
 		hint = ". miruvor tenant set NAME --for USER gives a user to a tenant"
 	}
 	return term.Usagef("%v by --tenant or %s%s", err, term.EnvName("tenant"), hint)
+}
+
+const onlyDefault = "miruvor: the keys of tenants are left out; choose one with --tenant"
+
+// noteTenants tells root that a command has left out the tenants. more continues the sentence.
+func (r *Remote) noteTenants(cmd *cobra.Command, more string) {
+	if r.signIn.tenant != "" {
+		return
+	}
+	_ = r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		if st, _ := client.Status(ctx); st.Tenants.Count > 0 { // others may not see them
+			fmt.Fprintln(cmd.ErrOrStderr(), onlyDefault+more)
+		}
+		return nil
+	})
 }

@@ -47,6 +47,8 @@ type Scope struct {
 	Revision kv.Revision `json:"revision"`
 	// Restricted means that the caller may read only some of the keys, and the rest is left out.
 	Restricted bool `json:"restricted,omitempty"`
+	// OmittedTenants counts the tenants beside the default one, for root if it has named none.
+	OmittedTenants int `json:"omitted_tenants,omitempty"`
 }
 
 // CurrentRevision returns Revision.
@@ -60,6 +62,15 @@ type DiskUsage struct {
 	// the others.
 	Folders []Usage `json:"folders"`
 	Omitted int64   `json:"omitted"`
+	// Tenants are the largest of Scope.OmittedTenants, in descending order.
+	Tenants []TenantUsage `json:"tenants,omitempty"`
+}
+
+// TenantUsage is the size of a whole tenant, with its history.
+type TenantUsage struct {
+	Name  string `json:"name"`
+	Keys  int64  `json:"keys"`
+	Bytes int64  `json:"bytes"`
 }
 
 // Usage is the uncompressed size of the keys and values under a prefix, or of one key.

@@ -31,6 +31,7 @@ export const changesPage = reportPage({
     const history = await api.job('v1/history', query, run)
     return [
       history.restricted && notice('plain', 'Only the keys that you may read are listed.'),
+      Boolean(history.omitted_tenants) && notice('plain', 'The changes of tenants are not listed.'),
       history.changes.length ? revisions(history.changes, prefix) : empty('No such changes.'),
       toolbar(
         revision && link('Newest', 'changes', { prefix, at, deletes }, 'button'),

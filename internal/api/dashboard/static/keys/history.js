@@ -18,7 +18,7 @@ import { failure } from '../lib/report.js'
  */
 
 /**
- * @typedef {{ changes: Change[], next?: number, compacted?: number, restricted?: boolean }} History
+ * @typedef {{ changes: Change[], next?: number, compacted?: number } & api.Scope} History
  */
 
 /** @param {Change} change */

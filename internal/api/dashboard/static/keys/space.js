@@ -23,15 +23,17 @@ export const spacePage = reportPage({
   async load(parameters, run) {
     const prefix = readKey(parameters.get('prefix') ?? '')
     const separator = parameters.get('separator') ?? '/'
-    /** @type {{ total: Usage, folders: Usage[], omitted?: number, restricted?: boolean }} */
+    /** @type {{ total: Usage, folders: Usage[], omitted?: number } & api.Scope} */
     const {
       total,
       folders,
       omitted = 0,
       restricted,
+      omitted_tenants: tenants = 0,
     } = await api.job('v1/du', { prefix, separator, depth: 1 }, run)
     return [
       restricted && notice('plain', 'Only the keys that you may read are counted.'),
+      tenants > 0 && notice('plain', 'Tenants are not counted. Their page has their sizes.'),
       breadcrumbs('space', prefix, separator),
       tiles(
         tile(

@@ -6,6 +6,7 @@ import { base64, bytesOf, percent } from './bytes.js'
 /** @typedef {{ status?: number, code?: string, title?: string, detail?: string }} ProblemJSON */
 /** @typedef {Record<string, Uint8Array | string | number | boolean | null | undefined>} Query */
 /** @typedef {{ method?: string, body?: string, signal?: AbortSignal }} Options */
+/** @typedef {{ restricted?: boolean, omitted_tenants?: number }} Scope */
 
 const timeout = 15000
 const storageKey = 'miruvor-session'
