@@ -36,9 +36,12 @@ test('the life of a tenant', async (t) => {
   const listed = page.waitForRequest((r) => r.headers()['miruvor-tenant'] === 'shop')
   await click('Keys')
   await listed
+  await page.waitForURL(/\?tenant=shop#\/keys/)
   await click('Leave tenant shop')
   await page.getByText('outside').first().waitFor()
 
+  await page.goBack()
+  await page.getByText('Leave tenant shop').waitFor()
   await page.goBack()
   await click('Delete')
   await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()

@@ -31,11 +31,13 @@ const main = element('main', { tabindex: -1 })
 const nav = element('nav', { 'aria-label': 'Pages' })
 const who = element('span', { class: 'who' })
 let visit = new AbortController()
+let shownTenant = ''
 
-/** Shows the page that the address names: #/NAME?parameters. */
+/** Shows the page that the address names: ?tenant=TENANT#/NAME?parameters. */
 function open() {
   visit.abort()
   visit = new AbortController()
+  shownTenant = api.tenant()
   const [name, ...query] = location.hash.replace(/^#\/?/, '').split('?')
   const page = pages.find((p) => p.name === name) ?? pages[0]
   const current = page.parent ?? page.name
@@ -53,7 +55,7 @@ function open() {
   )
   fill(
     who,
-    api.tenant() && [button(`Leave tenant ${api.tenant()}`, leaveTenant), ' '],
+    api.tenant() && [button(`Leave tenant ${api.tenant()}`, () => api.chooseTenant('')), ' '],
     api.user() && [api.user(), ' ', button('Sign out', signOut)],
   )
   document.title = `${page.title} · Miruvor`
@@ -65,11 +67,6 @@ function openAndFocus() {
   open()
   main.focus({ preventScroll: true })
   scrollTo(0, 0)
-}
-
-function leaveTenant() {
-  api.chooseTenant('')
-  open()
 }
 
 function signOut() {
@@ -85,6 +82,9 @@ api.onRefusal((why) => {
   signIn(main, why, openAndFocus)
 })
 addEventListener('hashchange', openAndFocus)
+addEventListener('popstate', () => {
+  if (api.tenant() !== shownTenant) openAndFocus()
+})
 const logo = element('img', { src: 'dashboard/icon.svg', alt: '', width: 22, height: 22 })
 document.body.append(
   button('Skip to the content', () => main.focus(), { class: 'skip' }),

@@ -14,15 +14,23 @@ const storageKey = 'miruvor-session'
 let session = JSON.parse(sessionStorage.getItem(storageKey) ?? 'null')
 /** @type {((why: string) => void) | undefined} */
 let refused
-const tenantKey = 'miruvor-tenant'
 /** The routes that are about keys and leases. Others stay those of the whole cluster. */
 const tenantRoutes = /^v1\/(kv|folders|txn|watch|leases|revision|du|history|undo)/
 
-/** Returns the tenant that root has chosen. */
-export const tenant = () => sessionStorage.getItem(tenantKey) ?? ''
+/** Returns the tenant that the address names, so that a link leads to the same keys. */
+export const tenant = () => new URLSearchParams(location.search).get('tenant') ?? ''
 
-/** @param {string} name is empty for none */
-export const chooseTenant = (name) => sessionStorage.setItem(tenantKey, name)
+/**
+ * Opens the keys of a tenant.
+ * @param {string} name is empty for none
+ */
+export function chooseTenant(name) {
+  const address = new URL('#/keys', location.href)
+  address.search = name && `tenant=${encodeURIComponent(name)}`
+  if (name === tenant()) return location.assign(address)
+  history.pushState(null, '', address)
+  dispatchEvent(new PopStateEvent('popstate'))
+}
 
 /** Returns the name of who is signed in. */
 export const user = () => session?.user
@@ -165,6 +173,5 @@ export async function signIn(name, password) {
 
 export function forget() {
   session = null
-  sessionStorage.removeItem(tenantKey)
   sessionStorage.removeItem(storageKey)
 }

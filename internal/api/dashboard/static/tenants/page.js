@@ -31,7 +31,7 @@ export const tenantsPage = reportPage({
     return [
       toolbar(
         button('New tenant', () => edit(), { class: 'primary' }),
-        tenants.length > 0 && button('Keys outside all tenants', () => browse('default')),
+        tenants.length > 0 && button('Keys outside all tenants', () => api.chooseTenant('default')),
       ),
       found.length
         ? table('Tenants', found.slice(0, rowsMax), [...columns, ['Actions', actions]])
@@ -59,17 +59,11 @@ const columns = [
   ['Nodes', (t) => t.nodes.map((n) => (n === t.leader ? `${n} (leader)` : n)).join(', ')],
 ]
 
-/** @param {string} name */
-function browse(name) {
-  api.chooseTenant(name)
-  location.hash = '#/keys'
-}
-
 /** @param {Tenant} tenant */
 function actions(tenant) {
   return toolbar(
     tenant.state === 'serving' && [
-      button('Keys', () => browse(tenant.name)),
+      button('Keys', () => api.chooseTenant(tenant.name)),
       button('Change', () => edit(tenant)),
     ],
     button('Delete', () => remove(tenant.name)),
