@@ -62,7 +62,7 @@ func TestTheManualHasEveryCommand(t *testing.T) {
 	root := newRoot(nil)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
-	told := regexp.MustCompile("(?m)(?:\\./|^ *|`)miruvor ([a-z]+)").
+	told := regexp.MustCompile("(?m)(?:\\./|^ *|`)miruvor ([a-z][a-z-]*)").
 		FindAllStringSubmatch(text.String(), -1)
 	if len(told) < 10 {
 		t.Fatalf("only %d commands are told of", len(told))
