@@ -70,7 +70,7 @@ func (k *Keeper) Viewer(ctx context.Context, report string) (v meter.Viewer, err
 		return nil
 	})
 	if err == nil && sessionOf(ctx).credentials().Tenant != "" {
-		_, err = k.admit(ctx, statusTarget, anyUser)
+		_, err = k.admit(ctx, target{stale: true}, anyUser)
 		v.Tenant, v.Chosen = BoundShard(ctx), true
 	}
 	return v, a.end(err)

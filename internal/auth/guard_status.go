@@ -76,7 +76,7 @@ func (g *Guard) knowsUsers(ctx context.Context) bool {
 
 // enterStatus is enter. It also returns the caller's rights, unless these include reading all keys.
 func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *rights, err error) {
-	store, err = g.enter(ctx, statusTarget, func(_ *User, r *rights) error {
+	store, err = g.enter(ctx, target{stale: true}, func(_ *User, r *rights) error {
 		if !r.owner && !r.mayRead(kv.Range{}) {
 			limited = r
 		}

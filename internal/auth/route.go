@@ -104,9 +104,6 @@ type target struct {
 	stale bool
 }
 
-// statusTarget is that of a status, which a node tells even while it serves no keys.
-var statusTarget = target{stale: true}
-
 // each calls f with each range, and with its put if it has one, until f returns an error.
 func (q target) each(f func(kv.Range, *kv.PutRequest) error) (err error) {
 	if q.keys != nil {
@@ -221,10 +218,11 @@ func (k *Keeper) admit(
 	if !k.mayLeaveDefault(ctx) || originOf(ctx).isNode {
 		return cmp.Or(sessionOf(ctx).tenant(), defaultTenant), nil
 	}
-	if asked := sessionOf(ctx).credentials().Tenant; k.known.Load().tables.named(asked) == nil {
-		return nil, noTenant(asked)
-	} else if k.HasTenants() && (asked != "" || q != statusTarget) {
+	if k.HasTenants() {
 		return nil, errCallersUnknown
+	}
+	if asked := sessionOf(ctx).credentials().Tenant; asked != DefaultTenant {
+		return nil, noTenant(asked)
 	}
 	return defaultTenant, nil
 }
