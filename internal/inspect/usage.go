@@ -164,7 +164,7 @@ func (t *usageTree) finish() *kvjson.DiskUsage {
 func (j *job) addTenants(ctx context.Context, to *kvjson.DiskUsage, limit int) error {
 	shards, err := j.Users.OmittedTenants(ctx, true)
 	for i := range shards {
-		if s := &shards[i]; s.State.Shard.ID == s.ID {
+		if s := &shards[i]; s.State.Shard.ID == s.ID && !s.Lost {
 			to.Tenants = append(to.Tenants,
 				kvjson.TenantUsage{Name: s.Name, Keys: s.State.Keys, Bytes: s.State.Bytes})
 		}

@@ -28,10 +28,10 @@ func grantAndPut(t *testing.T, s kv.Store) {
 	}
 }
 
-func (c *testCluster) wantTenantsFormat(i int) {
+func (c *testCluster) wantFormat(i int, f feature.Feature) {
 	c.t.Helper()
 	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
-	if err != nil || desc.Format != feature.Tenants.Format() {
+	if err != nil || desc.Format != f.Format() {
 		c.t.Errorf("%+v, %v", desc, err)
 	}
 }
@@ -74,7 +74,7 @@ func TestRecoverTenants(t *testing.T) {
 			if err := recoverDir(c.configs[0].Dir); err != nil {
 				t.Fatal(err)
 			}
-			c.wantTenantsFormat(0)
+			c.wantFormat(0, feature.Tenants)
 			c.start(0)
 			c.awaitReady(0)
 			n = c.nodes[0]
@@ -102,6 +102,7 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	if err := recoverByPlan(c.configs[0].Dir); err != nil {
 		t.Fatal(err)
 	}
+	c.wantFormat(0, feature.LostTenants)
 	c.start(0)
 	c.awaitReady(0)
 	n = c.nodes[0]

@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -31,6 +32,8 @@ func TestRestoreTenantsOnMoreNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	const lost = kv.FirstTenant + 3
+	tables.Tenants = append(tables.Tenants, auth.Tenant{Name: "lost", Shard: lost})
 	var file bytes.Buffer
 	_, err := backup.Write(ctx, old, &file, backup.Options{
 		Tenants: old, Users: func(context.Context) (*auth.Tables, error) { return &tables, nil },
@@ -42,7 +45,10 @@ func TestRestoreTenantsOnMoreNodes(t *testing.T) {
 	c := restoredCluster(t, original{file: file.Bytes()}, 5, Cluster{}, repair.Backup{Bump: 100})
 	n := c.nodes[4] // it lacks the system shard
 	wantContents(t, n, "r102 k=default")
-	for i, entry := range tables.Tenants {
+	if _, err := n.Tenant(ctx, lost); !errors.Is(err, kv.ErrTenantLost) {
+		t.Errorf("the tenant that the backup has omitted: %v", err)
+	}
+	for i, entry := range tables.Tenants[:3] {
 		tenant := tenantOn(t, n, entry.Shard)
 		wantContents(t, tenant, fmt.Sprintf("r%d k=%d l=", 103+i, i))
 		if _, err := tenant.LeaseRevoke(ctx, 7); err != nil {

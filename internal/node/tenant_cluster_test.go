@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -38,7 +39,7 @@ func TestTenantsFollowJoinsAndDrains(t *testing.T) {
 		wantContents(t, tenantOn(t, c.nodes[added], id), fmt.Sprint("r2 k=", i))
 	}
 	c.checkStopped()
-	c.wantTenantsFormat(added)
+	c.wantFormat(added, feature.Tenants)
 }
 
 func TestTenantsKeepEarlierReleasesOut(t *testing.T) {
@@ -50,7 +51,7 @@ func TestTenantsKeepEarlierReleasesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := addTenant(t, n, 0)
-	c.wantTenantsFormat(1)
+	c.wantFormat(1, feature.Tenants)
 	if err := n.RemoveTenant(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}

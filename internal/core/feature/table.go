@@ -48,6 +48,7 @@ const (
 	LargeTxnDeletes
 	LongKeys
 	TenantRoles
+	LostTenants
 
 	count
 )
@@ -145,5 +146,8 @@ var table = [count]row{
 	TenantRoles: {
 		name: "roles in a tenant without a prefix", level: Level040, needs: Members,
 		refusal: "a tenant's user can have a role", barsDowngrade: true, format: 5,
+	},
+	LostTenants: {
+		name: "lost tenants", level: Level040, needs: Members, barsDowngrade: true, format: 5,
 	},
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// revisionsUnknown is how far a tenant without a replica may have been ahead of the default tenant,
+// RevisionsUnknown is how far a tenant without a replica may have been ahead of the default tenant,
 // with all that restores and earlier recoveries have skipped.
-const revisionsUnknown = 1 << 40
+const RevisionsUnknown = 1 << 40
 
 // addTenants adds the tenants of the newest map, and those that it has missed. The lost nodes may
 // have assigned more IDs, so it skips some.
@@ -34,7 +34,7 @@ func (p *planner) addTenant(entry placement.Shard, s *source) {
 	shard := p.newGroup(s, entry.ID, kv.Range{})
 	shard.RangeEpoch = entry.Epoch
 	if s.state == Empty {
-		shard.Revision = p.Revision + revisionsUnknown
+		shard.Revision = p.Revision + RevisionsUnknown
 	} else if s.state != Complete {
 		shard.Revision = s.Revision + RevisionsSkipped
 	}

@@ -64,7 +64,7 @@ func recoverAlone(
 			return found, err
 		}
 	}
-	if err := errors.Join(step("log"), d.RaiseFormat(plan.Map.Format())); err != nil {
+	if err := errors.Join(step("log"), d.RaiseFormat(formatFor(plan))); err != nil {
 		return found, err
 	}
 	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -48,7 +49,7 @@ func applyPlan(
 	if done, err := plan.Check(e, r); done || err != nil {
 		return self, err
 	}
-	if err := d.RaiseFormat(plan.Map.Format()); err != nil {
+	if err := d.RaiseFormat(formatFor(plan)); err != nil {
 		return self, err
 	}
 	return self, plan.Apply(e, log, &r.Identity, func(b engine.Batch) (err error) {
@@ -89,4 +90,15 @@ func report(d *datadir.Description, e engine.Reader, logs datadir.Logs) (*recove
 	id.Name = d.Name
 	r, err := recovery.ReadReport(id, m, e, logs)
 	return &r, err
+}
+
+// formatFor returns the format that a directory needs after a plan. Earlier releases would serve a
+// lost tenant as an empty one.
+func formatFor(plan *recovery.Plan) int {
+	for i := range plan.Map.Tenants {
+		if plan.Map.Tenants[i].Tenant.Lost {
+			return max(plan.Map.Format(), feature.LostTenants.Format())
+		}
+	}
+	return plan.Map.Format()
 }

@@ -73,6 +73,8 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 	})
 	if err == nil && from.Plain {
 		err = r.chooseTenant(&sum)
+	} else if err == nil && r.users != nil {
+		r.addOmittedTenants(sum.Revision)
 	}
 	if err != nil {
 		return nil, err

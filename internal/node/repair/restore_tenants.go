@@ -6,7 +6,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -19,6 +21,8 @@ type restoredTenant struct {
 	// format is the least that a directory with its data must have.
 	format int
 	bytes  int64
+	// lost means that the backup has omitted it.
+	lost bool
 }
 
 func (r *restorer) newTenant(t backup.Tenant) *restoredTenant {
@@ -59,6 +63,22 @@ func (r *restorer) chooseTenant(sum *backup.Summary) error {
 	return nil
 }
 
+// addOmittedTenants adds as lost the tenants that the backup lists, but has no keys of. Otherwise
+// their prefixes would pass to the default tenant, and seem empty. now is the backup's revision.
+func (r *restorer) addOmittedTenants(now kv.Revision) {
+	byShard := func(t *restoredTenant, id kv.ShardID) int { return cmp.Compare(t.Shard, id) }
+	for _, listed := range r.users.Tenants {
+		if i, found := slices.BinarySearchFunc(r.tenants, listed.Shard, byShard); !found {
+			t := r.newTenant(backup.Tenant{
+				Name: listed.Name, Shard: listed.Shard, Revision: now + recovery.RevisionsUnknown,
+				QuotaBytes: kv.TenantQuotaDefault, Section: -1,
+			})
+			t.lost, t.format = true, feature.LostTenants.Format()
+			r.tenants = slices.Insert(r.tenants, i, t)
+		}
+	}
+}
+
 // emptyTenantBytes is what a tenant weighs beside its keys and values, so that small ones spread.
 const emptyTenantBytes = 1 << 20
 
@@ -81,7 +101,7 @@ func (r *restorer) placeTenants() error {
 		leader := i % len(chosen)
 		m.Tenants = append(m.Tenants, placement.Shard{
 			ID: t.Shard, Epoch: 1, Nodes: slices.Concat(chosen[leader:], chosen[:leader]),
-			Tenant: &placement.Tenant{Name: t.Name, QuotaBytes: t.QuotaBytes},
+			Tenant: &placement.Tenant{Name: t.Name, QuotaBytes: t.QuotaBytes, Lost: t.lost},
 		})
 		// The first version is the one that nodes derive from their settings.
 		m.System.Epoch, m.System.LastTenant = 2, t.Shard
