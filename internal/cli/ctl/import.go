@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
@@ -87,6 +89,19 @@ func newImport() *cobra.Command {
 	return cmd
 }
 
+// tenantInFile returns the tenant to take from a file: the one that is named, or else the user's.
+func (m *importCommand) tenantInFile(cmd *cobra.Command) string {
+	name := cmp.Or(m.fromTenant, m.signIn.tenant)
+	if name == "" && m.signIn.user != "" {
+		_ = m.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+			u, err := client.User(ctx, m.signIn.user)
+			name = u.Tenant // after an error it is empty, so a tenant's file is refused
+			return err
+		})
+	}
+	return name
+}
+
 // openSource returns a client of the source, and a function that closes it.
 func (m *importCommand) openSource(
 	cmd *cobra.Command, args []string,
@@ -99,7 +114,7 @@ func (m *importCommand) openSource(
 		defer in.Close()
 		file, err := etcdimport.OpenFile(cmd.Context(), func(c node.Config) error {
 			_, err := offline.Restore(cmd, c, in, repair.Backup{
-				WithoutUsers: true, Plain: true, Tenant: cmp.Or(m.fromTenant, m.signIn.tenant),
+				WithoutUsers: true, Plain: true, Tenant: m.tenantInFile(cmd),
 			})
 			return err
 		})

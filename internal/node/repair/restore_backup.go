@@ -93,7 +93,8 @@ func (r *restorer) close() {
 
 // chooseIdentity sets the ID and the token of the new cluster.
 func (r *restorer) chooseIdentity(sum backup.Summary) error {
-	if err := sum.Owner.Check(r.from.Name, r.from.Tenant); err != nil && r.from.Tenant != "" {
+	wanted := cmp.Or(r.from.Tenant, auth.DefaultTenant)
+	if err := sum.Owner.Check(r.from.Name, wanted); err != nil && r.from.Plain {
 		return err
 	}
 	first := sum.Revision + r.from.Bump
