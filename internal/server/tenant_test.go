@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -95,5 +97,22 @@ func TestWatchesOfSeveralTenants(t *testing.T) {
 	}
 	if !maps.Equal(progress, map[int64]int64{0: 4, 1: 3, 2: 1}) {
 		t.Errorf("progress by watch: %v", progress)
+	}
+}
+
+// A tenant's backup has its name, except for the client of 0.3.0, which asks for trailers.
+func TestBackupForAnEarlierClient(t *testing.T) {
+	l := newLandlord(t)
+	l.addPrefix("a")
+	for te, named := range map[string]bool{"": true, "trailers": false} {
+		url := "http://a:a@" + l.config.Client + "/v1/backup"
+		req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+		req.Header.Set("TE", te)
+		req.Close = true
+		resp := must(http.DefaultClient.Do(req))
+		sum := must(backup.Read("backup", resp.Body, backup.Sink{}))
+		if must(0, resp.Body.Close()); (sum.Owner != nil) != named {
+			t.Errorf("with TE %q, the owner is %+v", te, sum.Owner)
+		}
 	}
 }

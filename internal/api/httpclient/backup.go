@@ -49,6 +49,7 @@ func (c *Client) backupAt(
 		return err
 	}
 	req.Header.Set("TE", "trailers")
+	req.Header.Set(kvjson.ReadsOwner, "true")
 	resp, err := c.begin(ctx, to, call, req)
 	if err != nil {
 		return err

@@ -61,6 +61,8 @@ type BackupRequest struct {
 	Revision kv.Revision
 	// Whole adds all other tenants to the default one.
 	Whole bool
+	// Unnamed leaves out a tenant's settings.
+	Unnamed bool
 }
 
 // Backup writes a backup to w. That of a tenant other than the default one has no users.
@@ -70,8 +72,10 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 		return err
 	}
 	opts := backup.Options{Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node}
-	if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
-		return err
+	if !req.Unnamed {
+		if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
+			return err
+		}
 	}
 	if tenant.Shard == kv.DefaultTenant {
 		opts.Users = func(context.Context) (*auth.Tables, error) {
