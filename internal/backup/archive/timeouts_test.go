@@ -68,6 +68,7 @@ func (how response) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if how.stalls {
 		<-r.Context().Done()
+		panic(http.ErrAbortHandler)
 	}
 }
 
@@ -138,6 +139,7 @@ func TestUploadOutlastsAnOutage(t *testing.T) {
 			case n == 3:
 				body(r)
 				<-r.Context().Done()
+				panic(http.ErrAbortHandler) // a return would answer 200, which may still arrive
 			case n > 3 && time.Now().Before(back):
 				refuse(w, http.StatusServiceUnavailable, "SlowDown")
 			default:
