@@ -116,6 +116,7 @@ func TestSilentStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := inMemory(t, func(_ http.ResponseWriter, r *http.Request, _ int) {
 			<-r.Context().Done()
+			panic(http.ErrAbortHandler)
 		})
 		ctx := t.Context()
 		_, err := a.List(ctx)
@@ -139,7 +140,7 @@ func TestUploadOutlastsAnOutage(t *testing.T) {
 			case n == 3:
 				body(r)
 				<-r.Context().Done()
-				panic(http.ErrAbortHandler) // a return would answer 200, which may still arrive
+				panic(http.ErrAbortHandler) // a return would answer 200
 			case n > 3 && time.Now().Before(back):
 				refuse(w, http.StatusServiceUnavailable, "SlowDown")
 			default:
