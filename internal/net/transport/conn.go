@@ -54,7 +54,9 @@ type conn struct {
 	// wroteRecently is set by each write and cleared by each tick of keepAlive.
 	wroteRecently atomic.Bool
 	// stepAt is when the current write step began, relative to madeAt, or noStep.
-	stepAt atomic.Int64
+	// receivingAt is likewise when the peer last reported progress.
+	stepAt, receivingAt atomic.Int64
+	progress            progressReader
 
 	once  sync.Once
 	done  chan struct{} // closed by fail
@@ -70,7 +72,9 @@ func newConn(raw net.Conn, o *Options) *conn {
 		madeAt: time.Now(),
 	}
 	c.in = bufio.NewReaderSize(deadlineReader{raw, c.timing.Dead}, readBufferBytes)
+	c.progress.interval, c.progress.due = c.timing.Idle/reportsPerIdle, make(chan struct{}, 1)
 	c.stepAt.Store(noStep)
+	c.receivingAt.Store(noStep)
 	return c
 }
 
@@ -163,18 +167,12 @@ func (c *conn) writeLocked(frame []byte) error {
 	return nil
 }
 
-// isAdvancing reports whether a write is in flight and has made progress within Timing.Idle.
-func (c *conn) isAdvancing() bool {
-	at := c.stepAt.Load()
-	return at != noStep && time.Since(c.madeAt)-time.Duration(at) < c.timing.Idle
-}
-
 // read returns the next frame, skipping keepalives. The caller owns the payload. After an
 // error nothing more can be read. If the error is a refusal (a malformed frame) or
 // errClosedByPeer, the connection can still be written to.
 func (c *conn) read() (frameKind, []byte, error) {
 	for {
-		kind, payload, err := readFrame(c.in, c.frameMax)
+		kind, payload, err := readFrame(c.progress.nextFrame(c.in), c.frameMax)
 		if errors.Is(err, errFrame) {
 			return 0, nil, refuse("%v", err)
 		}
@@ -189,11 +187,14 @@ func (c *conn) read() (frameKind, []byte, error) {
 		if kind != frameIdle {
 			return kind, payload, nil
 		}
+		if string(payload) == receivingPayload {
+			c.receivingAt.Store(int64(time.Since(c.madeAt)))
+		}
 	}
 }
 
-// keepAlive sends an empty frame whenever nothing was written for Timing.Idle, until
-// the connection fails.
+// keepAlive sends an empty frame whenever nothing was written for Timing.Idle, and reports
+// the progress of long frames, until the connection fails.
 func (c *conn) keepAlive() {
 	tick := time.NewTicker(c.timing.Idle)
 	defer tick.Stop()
@@ -202,6 +203,9 @@ func (c *conn) keepAlive() {
 		select {
 		case <-c.done:
 			return
+		case <-c.progress.due:
+			_ = c.write(newFrame(frameIdle, receivingPayload)) // a failure closes done
+			continue
 		case <-tick.C:
 		}
 		if c.wroteRecently.Swap(false) {

@@ -27,7 +27,7 @@ const (
 	frameHello          frameKind = 1 // see handshake.go
 	frameRefusal        frameKind = 2 // the reason as text; then the sender closes
 	frameAgreed         frameKind = 3 // empty; see sendAgreed
-	frameIdle           frameKind = 4 // empty: a keepalive
+	frameIdle           frameKind = 4 // a keepalive; empty, or receivingPayload
 	frameMessages       frameKind = 5 // see batch.go
 	frameSnapshotHeader frameKind = 6 // wire.SnapshotHeader
 	frameSnapshotChunk  frameKind = 7 // see chunk.go

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -34,6 +36,8 @@ type heartbeatPair struct {
 	first *Transport
 	// dropsLarge makes the next large write take two seconds.
 	dropsLarge atomic.Bool
+	// buffers makes writes return at once.
+	buffers atomic.Bool
 	// dialled has the connections of the first.
 	dialled chan net.Conn
 	// beat sends a heartbeat among other messages, and reports whether it arrives within 10 ms.
@@ -53,14 +57,23 @@ func (p *heartbeatPair) mustBeat(t *testing.T, times int) {
 func withHeartbeatPair(t *testing.T, test func(*testing.T, *heartbeatPair)) {
 	synctest.Test(t, func(t *testing.T) {
 		p, network := &heartbeatPair{dialled: make(chan net.Conn, 100)}, newPipes()
+		carry := func(c net.Conn, data []byte) (int, error) {
+			time.Sleep(time.Duration(len(data)) * time.Microsecond)
+			return c.Write(data)
+		}
 		network.wrapDialer = func(c net.Conn) net.Conn {
 			p.dialled <- c
+			buffer := make(chan []byte, 1000)
+			go drip(t.Context(), &faultyConn{Conn: c, act: carry}, buffer)
 			return &faultyConn{Conn: c, act: func(c net.Conn, data []byte) (int, error) {
+				if p.buffers.Load() {
+					buffer <- slices.Clone(data)
+					return len(data), nil
+				}
 				if len(data) > 1200 && p.dropsLarge.CompareAndSwap(true, false) {
 					time.Sleep(2 * second)
 				}
-				time.Sleep(time.Duration(len(data)) * time.Microsecond)
-				return c.Write(data)
+				return carry(c, data)
 			}}
 		}
 		var heard atomic.Int32
@@ -89,6 +102,30 @@ func TestHeartbeatsPassLargeMessage(t *testing.T) {
 		p.mustBeat(t, 1)
 		p.first.Send(2, request(3, 2<<20))
 		synctest.Wait()
+		p.mustBeat(t, 100)
+	})
+}
+
+// drip writes what is buffered.
+func drip(ctx context.Context, c net.Conn, buffer <-chan []byte) {
+	for {
+		select {
+		case data := <-buffer:
+			_, _ = c.Write(data) // the reader has the error
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func TestHeartbeatsPassBufferedMessage(t *testing.T) {
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+		p.mustBeat(t, 1)
+		p.buffers.Store(true)
+		p.first.Send(2, request(3, 2<<20))
+		for range 30 { // until the first report of progress
+			p.beat()
+		}
 		p.mustBeat(t, 100)
 	})
 }
