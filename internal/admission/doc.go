@@ -15,7 +15,7 @@
 //	                   └─── limit = throughput × latency target ────┘
 //
 // A Limiter is safe for concurrent use. Acquire and Release cost one or two atomic
-// additions. Reads hold little memory before they start, so they can queue in Wait
+// additions. Lists, and long writes that a port has read, can queue in Wait
 // instead of being refused. Invariants:
 //
 //  1. The amount in flight exceeds the limit by at most one request, plus what was added

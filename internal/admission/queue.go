@@ -27,8 +27,8 @@ func (q *queue) wake() {
 }
 
 // Wait queues until less than limit/divisor is in flight. It then calls begin, which may
-// acquire, before the next waiter proceeds. It absorbs bursts of requests that hold
-// almost no memory until they start.
+// acquire, before the next waiter proceeds. It absorbs bursts of requests whose memory
+// is bounded elsewhere.
 //
 // It returns false without calling begin if ctx ends or the server has stalled, in which
 // case waiting would only delay the request's own error.

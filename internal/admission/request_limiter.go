@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -16,6 +17,14 @@ var (
 	WriteBytes = Bounds{Min: 4 << 20, Stalled: 1 << 20, Default: 32 << 20, Max: 64 << 20}
 	ReadBytes  = Bounds{Min: 16 << 20, Stalled: 4 << 20, Default: 64 << 20, Max: 128 << 20}
 )
+
+// PortWriteBytes returns WriteBytes for a port that has memory for a burst of that many bytes. A
+// port can't make a burst wait at the client: gRPC clients send their messages interleaved.
+func PortWriteBytes(burst int64) Bounds {
+	b := WriteBytes
+	b.Default, b.Max, b.Bursts = max(b.Default, burst), max(b.Max, burst), true
+	return b
+}
 
 // RequestLimiter limits both the number and the total size of requests in flight.
 type RequestLimiter struct {
@@ -41,6 +50,19 @@ func (r *RequestLimiter) Admit(bytes int) bool {
 		return false
 	}
 	return true
+}
+
+// AwaitBytes queues a long write, for at most maxWait, and then calls admit in any case. The queue
+// fills half of the limit: the leader also has to hold the writes of other nodes.
+func (r *RequestLimiter) AwaitBytes(ctx context.Context, maxWait time.Duration, admit func()) {
+	if r.Bytes.IsWaitedFor() || !r.Bytes.HasRoom(2) {
+		ctx, cancel := context.WithTimeout(ctx, waitBudget(ctx, maxWait))
+		defer cancel()
+		if r.Bytes.Wait(ctx, 2, admit) {
+			return
+		}
+	}
+	admit()
 }
 
 // Continue is Admit for the next part of an admitted request. It never refuses.

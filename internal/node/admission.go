@@ -46,7 +46,7 @@ func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLim
 	l := &shardLimiters{target: requestTimeout / targetPart}
 	l.bulk = admission.NewBulk(l.target)
 	l.accounts = admission.NewAccounts(requestTimeout)
-	l.node.writeBytesMax = shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
+	l.node.writeBytesMax = PendingWriteBytes(memoryBytes)
 	l.byShard.Store(&map[kv.ShardID]*shardLimiter{})
 	return l
 }
@@ -161,15 +161,18 @@ func (v *limiterSlot) waiters(ctx context.Context, req *worker.Request) *admissi
 	return admission.WaitersOf(ctx)
 }
 
-// admitOrWait is admit. But a range waits for room if its port lets it.
+// admitOrWait is admit. But a long write waits for room, and so does a range if its port lets it.
 func (v *limiterSlot) admitOrWait(
-	ctx context.Context, shard kv.ShardID, req *worker.Request,
-) error {
+	ctx context.Context, shard kv.ShardID, req *worker.Request, timeout time.Duration,
+) (refused error) {
 	goesOn, waiters := kv.IsContinuation(ctx), v.waiters(ctx, req)
+	if v.writeBytes > kv.ShortRequestBytes && !goesOn {
+		v.limiter.AwaitBytes(ctx, timeout, func() { refused = v.admit(shard, false) })
+		return refused
+	}
 	if waiters == nil {
 		return v.admit(shard, goesOn)
 	}
-	var refused error
 	slot := *v // so that other requests need no allocation
 	err := waiters.Wait(ctx, slot.limiter.Bytes, func() {
 		slot.bytes = slot.estimate.get() // it may have learned meanwhile

@@ -385,7 +385,7 @@ func TestEstimatesOfRanges(t *testing.T) {
 		t.Helper()
 		for range 100 {
 			slot := l.slot(1, req)
-			if err := slot.admitOrWait(t.Context(), 1, req); err != nil {
+			if err := slot.admitOrWait(t.Context(), 1, req, time.Second); err != nil {
 				t.Fatal(err)
 			}
 			slot.release(&worker.Reply{Range: &kv.RangeResponse{}}, nil)
@@ -406,7 +406,7 @@ func TestEstimatesOfRanges(t *testing.T) {
 	if slot.mayRetry(t.Context(), list) {
 		t.Error("a list that can't wait is tried again")
 	}
-	if !slot.mayRetry(waits, list) || slot.admitOrWait(waits, 1, list) != nil ||
+	if !slot.mayRetry(waits, list) || slot.admitOrWait(waits, 1, list, time.Second) != nil ||
 		slot.bytes != waitingBytesAtFirst {
 		t.Errorf("a refused list is not tried again, or with %d bytes", slot.bytes)
 	}

@@ -105,6 +105,11 @@ func (c *Config) recentBytes() int {
 // in memory until they are sent. 0 is no limit.
 func LongRangeBytes(memoryBytes int64) int64 { return memoryBytes / longRangeDivisor }
 
+// PendingWriteBytes returns the limit for writes that were received and are not answered yet.
+func PendingWriteBytes(memoryBytes int64) int64 {
+	return shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
+}
+
 // A watch takes about watchBytes. A node allows watchesMin however little memory it has.
 const (
 	watchBytes = 2 << 10

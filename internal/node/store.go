@@ -217,7 +217,7 @@ func (s *store) admit(
 		slot.endBulk, err = s.admitBulk(ctx, req.Txn)
 	}
 	if err == nil {
-		err = slot.admitOrWait(ctx, shard, req)
+		err = slot.admitOrWait(ctx, shard, req, s.cfg.RequestTimeout)
 	}
 	if err != nil {
 		slot.endTurns(&worker.Reply{}, err)

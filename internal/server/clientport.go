@@ -94,6 +94,7 @@ func newClientServer(
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
+		BurstBytes:     node.PendingWriteBytes(c.Node.MemoryBytes),
 		StrictReconfig: c.StrictReconfig, Timers: c.Node.Timers, LearnersMax: c.LearnersMax,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
@@ -106,6 +107,7 @@ func newClientServer(
 			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
 		}, registry),
 		Versions: behind, Followers: followers,
+		BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
 	})
 	s := &clientServer{
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),

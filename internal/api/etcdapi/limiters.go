@@ -33,12 +33,12 @@ const othersMax = 32 << 10
 const latencyDivisor = 10
 
 func newLimiters(
-	draining context.Context, requestTimeout time.Duration, longRangeBytes int64,
+	draining context.Context, requestTimeout time.Duration, longRangeBytes, burstBytes int64,
 ) *limiters {
 	target := requestTimeout / latencyDivisor
 	l := &limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
-		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
+		writes: admission.NewPort(admission.PortWriteBytes(burstBytes), target, time.Now),
 		long:   longRanges{bytesMax: longRangeBytes, held: map[*admission.Account]int64{}},
 
 		oldRenewals: make(chan struct{}, oldRenewalsMax),

@@ -14,7 +14,7 @@ import (
 // TestOtherCallsAreBounded: the number of streams and waiting calls is bounded, and
 // they don't count for the limits of reads and writes.
 func TestOtherCallsAreBounded(t *testing.T) {
-	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0)
+	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0, 0)
 	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
 	var last grpcserver.Slot

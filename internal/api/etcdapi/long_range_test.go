@@ -70,7 +70,7 @@ func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		accounts := admission.NewAccounts(time.Second)
 		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, true)
-		long := &newLimiters(t.Context(), time.Second, 1000).long
+		long := &newLimiters(t.Context(), time.Second, 1000, 0).long
 		reserve := func(name string) error {
 			ctx := admission.WithAccount(t.Context(), accounts.Of(name))
 			_, err := long.reserve(ctx, responseSize{bytes: 100})

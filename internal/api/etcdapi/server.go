@@ -62,6 +62,8 @@ type Options struct {
 	SnapshotDir string
 	// LongRangeBytes limits the memory for responses to long ranges; 0 is no limit.
 	LongRangeBytes int64
+	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
+	BurstBytes int64
 }
 
 const (
@@ -108,7 +110,7 @@ func New(opts Options) *API {
 		metrics:          newMetrics(opts.Registry),
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
-	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes)
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes, opts.BurstBytes)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
 		strict: opts.StrictReconfig, learnersMax: opts.LearnersMax,

@@ -25,11 +25,11 @@ type limiters struct {
 // latencyDivisor sets the limiters' latency target: the request timeout divided by it.
 const latencyDivisor = 10
 
-func newLimiters(draining context.Context, requestTimeout time.Duration) limiters {
+func newLimiters(draining context.Context, requestTimeout time.Duration, burst int64) limiters {
 	target := requestTimeout / latencyDivisor
 	l := limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
-		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
+		writes: admission.NewPort(admission.PortWriteBytes(burst), target, time.Now),
 	}
 	l.lists = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
 	return l

@@ -55,6 +55,8 @@ type Options struct {
 	// RequestTimeout bounds every call of the store except watches. In a stream it
 	// applies to each page; 0 is 5 s.
 	RequestTimeout time.Duration
+	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
+	BurstBytes int64
 	// Maintainer has the alarms. If nil, they have no routes.
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
@@ -141,7 +143,7 @@ func New(store kv.Store, opts Options) http.Handler {
 		}
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
-	a.limiters = newLimiters(a.draining, opts.RequestTimeout)
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.BurstBytes)
 	opts.Registry.MustRegister(admission.NewCollector("http",
 		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
 	a.router = newRouter(a.routes(opts))
