@@ -66,7 +66,7 @@ func processState() string {
 	status, _ := os.ReadFile("/proc/self/status")
 	limits, _ := os.ReadFile("/proc/self/limits")
 	slack, _ := os.ReadFile("/proc/self/timerslack_ns")
-	return fmt.Sprintf("%v %d %p %p %t %s %s %s", samples, runtime.GOMAXPROCS(0), slog.Default(),
+	return fmt.Sprintf("%v %p %p %t %s %s %s", samples, slog.Default(),
 		log.Writer(), signal.Ignored(syscall.SIGPIPE),
 		regexp.MustCompile(`Umask.*`).Find(status), limits, slack)
 }
@@ -74,7 +74,11 @@ func processState() string {
 var stateAtFirst = processState()
 
 func TestProcessIsUnchanged(t *testing.T) {
+	threads := runtime.GOMAXPROCS(0) // go test -cpu sets it anew for the tests
 	must(t, put(t, startReady(t, Config{Dir: t.TempDir()}), "k"))
+	if now := runtime.GOMAXPROCS(0); now != threads {
+		t.Errorf("GOMAXPROCS is %d, and was %d", now, threads)
+	}
 	if now := processState(); now != stateAtFirst {
 		t.Errorf("before:\n%s\nnow:\n%s", stateAtFirst, now)
 	}
