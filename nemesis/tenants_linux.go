@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/testing/history"
@@ -82,7 +81,7 @@ func (ts *tenants) create(ctx context.Context, name string) error {
 	err := insistOn(ctx, func(ctx context.Context) error {
 		req := kvjson.TenantRequest{Name: name, Password: l.user.password}
 		created, err := admin.CreateTenant(ctx, req)
-		if l.tenant = created.Shard; errors.Is(err, auth.ErrTenantExists) { // an answer was lost
+		if l.tenant = created.Shard; errors.Is(err, kv.ErrTenantExists) { // an answer was lost
 			var t kvjson.Tenant
 			t, err = admin.Tenant(ctx, name)
 			l.tenant = t.Shard

@@ -94,7 +94,10 @@ func (c *tenant) exceedQuota() error {
 	c.mapChanges.changeMap("a higher quota",
 		func(*placement.Map) bool { return !slices.ContainsFunc(c.order, c.hasFirstQuota) },
 		func(m *placement.Map, _ *placement.Reports) (placement.Map, error) {
-			return m.SetQuota(c.id, 0)
+			next := nextMap(m)
+			s := next.Shard(c.id)
+			s.Tenant = new(*s.Tenant)
+			return next, s.Tenant.SetQuota(0)
 		})
 	q.clearAlarms()
 	return nil

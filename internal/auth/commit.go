@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -16,8 +17,6 @@ const (
 	changeTries = 100
 	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
 	changePauseMax = 100 * time.Millisecond
-	// tenantsBytesMax leaves room in the record to change and delete tenants.
-	tenantsBytesMax = kv.RecordBytesMax - 32<<10
 )
 
 // Change changes the users and roles; the caller needs the role root. It returns from a
@@ -28,19 +27,15 @@ func (k *Keeper) Change(ctx context.Context, c Change) error {
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
-	prefixes := prefixChange{k, map[string]kv.ShardID{}}
-	defer prefixes.end(ctx)
 	made, err := k.commit(ctx, func(v *view) (Tables, error) {
 		if err := k.requireRoot(ctx, "change users and roles"); err != nil {
 			return Tables{}, err
 		}
 		after, err := c(v.tables)
-		if err == nil {
-			after, err = prefixes.complete(ctx, v, after)
+		if err == nil && v.tables.Enabled && !after.Enabled && tenancy.HasJobs(v.shards) {
+			err = kv.Invalid("authentication can't be disabled while a tenant is being created")
 		}
-		if err == nil {
-			err = k.checkNewShards(ctx, &v.tables, &after)
-		}
+		after = after.placed(v.catalog)
 		if err == nil && k.host != nil {
 			err = k.limitUsers(ctx, &v.tables, &after)
 		}
@@ -67,8 +62,8 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 			return err
 		}
 	}
-	_, begun := made.after.unsettled(&v.tables)
-	return k.settle(ctx, begun)
+	k.hurry(ctx, k.latest().changedPrefixes(v))
+	return nil
 }
 
 // replacement is the outcome of commit. after is nil unless it was written, or may have been.
@@ -124,9 +119,9 @@ func (k *Keeper) tryCommit(
 }
 
 // guess returns a view to change without reading the tables first, or nil. If it is outdated, the
-// write has a conflict. That risk pays only at a distance, and not if the change may create shards.
+// write has a conflict. That risk pays only at a distance, and an old catalog would go unseen.
 func (k *Keeper) guess() *view {
-	if v := k.known.Load(); k.policy.Timers.IsDistant() && v.isFresh() && !k.usesPrefixes(v) {
+	if v := k.known.Load(); k.policy.Timers.IsDistant() && v.isFresh() && !k.HasTenants() {
 		return v
 	}
 	return nil
@@ -142,7 +137,11 @@ func (k *Keeper) prepare(
 			return guess, after, nil
 		}
 	}
-	if before, err = k.newest(ctx); err == nil {
+	if before, err = k.newest(ctx); err == nil && k.shardMap().System.LastTenant != 0 {
+		err = k.host.RefreshMap(ctx)
+		before = k.latest()
+	}
+	if err == nil {
 		after, err = next(before)
 	}
 	return before, after, err
@@ -151,13 +150,13 @@ func (k *Keeper) prepare(
 // replace writes the tables, and returns their version.
 func (k *Keeper) replace(ctx context.Context, before *view, after Tables) (uint64, error) {
 	after.notePasswords(&before.tables)
-	data, err := json.Marshal(&after)
+	data, err := json.Marshal(after.record(before))
 	if err != nil {
 		return 0, fmt.Errorf("users and roles: %w", err)
 	}
-	if n := len(before.tables.Tenants); len(after.Tenants) > n && len(data) > tenantsBytesMax {
-		return 0, kv.Invalid("there is no room for more than these %d tenants: with their users "+
-			"and roles they take %d KiB, the limit", n, tenantsBytesMax>>10)
+	if len(after.Tenants) > 0 && after.size() > max(kv.RecordBytesMax, before.tables.size()) {
+		return 0, kv.Because(kv.ErrTooLarge, "users, roles and tenants may take %d KiB together",
+			kv.RecordBytesMax>>10)
 	}
 	version, err := k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
 	if err == nil {

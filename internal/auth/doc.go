@@ -22,7 +22,8 @@
 //  4. Passwords are stored as bcrypt hashes. Neither they nor tokens are logged.
 //  5. The view that permits a call also chooses its tenant (route.go), and a request stays on one
 //     shard (session.go). A tenant's user is never root, and has no rights once it is deleted.
-//  6. A prefix changes its tenant only while it has no acknowledged key (prefix.go).
+//  6. Tenants belong to package tenancy. The record has only the ID of each user's tenant, and a
+//     view joins it with a shard map that is at least as new (catalog.go).
 //
 // A request that was authorized before a change of the rules may still execute after it.
 package auth

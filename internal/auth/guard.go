@@ -1,10 +1,14 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strconv"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -55,17 +59,42 @@ func (g *Guard) enter(
 	return g.storeOf(ctx, t)
 }
 
+// inTenant admits a call and runs it in its tenant, again if a fence has refused it there.
+func inTenant[T any](
+	ctx context.Context, g *Guard, q target, allowed func(*User, *rights) error,
+	run func(context.Context, tenantStore) (T, error),
+) (result T, _ error) {
+	s, isRetry := sessionOf(ctx), false
+	bound := s.tenant()
+	err := g.untilRouted(ctx, func() error {
+		if isRetry {
+			s.rebind(bound)
+		}
+		isRetry = true
+		v, routed := g.latest(), ctx // the view of enter is at least as new
+		store, err := g.enter(ctx, q, allowed)
+		if err != nil {
+			return err
+		}
+		if !g.Open() && !originOf(ctx).isNode {
+			routed = kv.WithRoute(ctx, v.mapVersion())
+		}
+		result, err = run(routed, store)
+		return err
+	})
+	return result, err
+}
+
 // Range implements kv.Store. It needs permission to read the range, before and after the read: a
 // list may wait long, and must not return what was written after its permission was revoked.
 func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	before := g.known.Load()
 	q := target{keys: &req.Range, stale: req.Serializable}
 	allowed := func(u *User, r *rights) error { return mayRead(u, r, req.Range) }
-	store, err := g.enter(ctx, q, allowed)
-	if err != nil {
-		return kv.RangeResponse{}, err
-	}
-	resp, err := store.Range(ctx, req)
+	resp, err := inTenant(ctx, g, q, allowed,
+		func(ctx context.Context, s tenantStore) (kv.RangeResponse, error) {
+			return s.Range(ctx, req)
+		})
 	if err == nil && !g.unchangedSince(before) {
 		if _, err := g.admit(ctx, q, allowed); err != nil {
 			return kv.RangeResponse{}, err
@@ -77,16 +106,16 @@ func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 // Txn implements kv.Store. It needs permission for all operations of both branches. One that
 // only reads needs it afterwards too, as in Range.
 func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	before := g.known.Load()
-	t, err := g.admitTxn(ctx, &req)
-	if err != nil {
-		return kv.TxnResponse{}, err
+	before, q := g.known.Load(), target{txn: &req}
+	allowed := func(u *User, r *rights) error {
+		if r.root && !r.outdated {
+			return g.checkTwinLeases(ctx, r.view.catalog, q)
+		}
+		return g.mayRun(ctx, u, r, &req)
 	}
-	store, err := g.storeOf(ctx, t)
-	if err != nil {
-		return kv.TxnResponse{}, err
-	}
-	resp, err := store.Txn(ctx, req)
+	resp, err := inTenant(ctx, g, q, allowed,
+		func(ctx context.Context, s tenantStore) (kv.TxnResponse, error) { return s.Txn(ctx, req) })
+	t := cmp.Or(sessionOf(ctx).tenant(), defaultTenant)
 	switch {
 	case len(t.Prefix) > 0 && errors.Is(err, kv.ErrLeaseNotFound):
 		if home, e := g.TenantOf(fork(ctx)); e == nil && home.Name != t.Name {
@@ -94,26 +123,31 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		}
 	case err != nil || g.unchangedSince(before):
 	case mvcc.ReadOnly(&req):
-		_, err = g.admitTxn(ctx, &req)
-	case req.Puts() && (len(t.Prefix) > 0 || t == defaultTenant && g.usesPrefixes(g.known.Load())):
-		err = g.confirmPuts(ctx, t, &req)
+		_, err = g.admit(ctx, q, allowed)
+	case req.Puts():
+		err = g.confirmUnfenced(ctx, t, q)
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if len(t.Prefix) > 0 && !req.Puts() && !mvcc.ReadOnly(&req) {
-		g.afterDelete(ctx, t)
+	if len(t.Prefix) > 0 && !req.Puts() && resp.Wrote() &&
+		slices.Contains(g.latest().demand().Unused, t.Shard) {
+		g.hurry(ctx, []string{string(t.Prefix)}) // that may have been its last key
 	}
 	return resp, nil
 }
 
-func (g *Guard) admitTxn(ctx context.Context, req *kv.TxnRequest) (*Tenant, error) {
-	return g.admit(ctx, target{txn: req}, func(u *User, r *rights) error {
-		if r.root && !r.outdated {
-			return nil
-		}
-		return g.mayRun(ctx, u, r, req)
-	})
+// confirmUnfenced is for a write during an upgrade. A node of 0.3.0 gives an empty prefix to
+// another tenant without a fence, so a put that was under way may be out of reach.
+func (g *Guard) confirmUnfenced(ctx context.Context, in *Tenant, q target) error {
+	if g.host == nil || g.host.Support().Has(feature.Catalog) ||
+		!g.policy.PrefixTenants && len(in.Prefix) == 0 {
+		return nil
+	}
+	if _, err := g.admit(ctx, q, anyUser); err != nil {
+		return fmt.Errorf("%w: %v", kv.ErrUncertain, err)
+	}
+	return nil
 }
 
 // mayRun returns an error unless a user may run a transaction.

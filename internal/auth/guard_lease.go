@@ -1,12 +1,14 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -214,18 +216,33 @@ func (g *Guard) eachLeaseKey(
 	return nil
 }
 
+// checkTwinLeases keeps root from attaching a key to the copy that a claim has made of its lease.
+// Root renews the original, so the key would expire unnoticed.
+func (g *Guard) checkTwinLeases(ctx context.Context, c *tenancy.Catalog, q target) error {
+	if !c.HasPrefixes() || sessionOf(ctx).credentials().Tenant != "" {
+		return nil
+	}
+	return q.each(func(key kv.Range, put *kv.PutRequest) error {
+		t, _ := c.Owners(key)
+		if put == nil || put.Lease == 0 || t.Claimed == 0 {
+			return nil
+		}
+		_, err := g.node.LeaseTimeToLive(ctx, put.Lease, false)
+		if errors.Is(err, kv.ErrLeaseNotFound) {
+			return nil
+		}
+		return cmp.Or(err, errForeignLease(t))
+	})
+}
+
 // LeaseGrant implements kv.Store. It needs a user.
 func (g *Guard) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
 	var user string
 	var has *rights
-	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
+	lease, err := inTenant(ctx, g, target{}, func(u *User, r *rights) error {
 		user, has = u.Name, r
 		return anyUser(u, r)
-	})
-	if err != nil {
-		return kv.Lease{}, err
-	}
-	lease, err := store.LeaseGrant(ctx, req)
+	}, func(ctx context.Context, s tenantStore) (kv.Lease, error) { return s.LeaseGrant(ctx, req) })
 	if err == nil && has != nil && !needsNoCheck(has, lease.ID) {
 		// A lease without keys passes. Its first use checks it again.
 		g.leases.remember(leaseCheck{lease.ID, user, has.home.Shard}, passedCheck{rights: has})
@@ -235,24 +252,20 @@ func (g *Guard) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Le
 
 // LeaseRevoke implements kv.Store. It needs permission to write all keys of the lease.
 func (g *Guard) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error) {
-	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
+	return inTenant(ctx, g, target{}, func(u *User, r *rights) error {
 		return g.checkLease(ctx, u, r, id)
+	}, func(ctx context.Context, s tenantStore) (kv.Revision, error) {
+		return s.LeaseRevoke(ctx, id)
 	})
-	if err != nil {
-		return 0, err
-	}
-	return store.LeaseRevoke(ctx, id)
 }
 
 // LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease.
 func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
+	return inTenant(ctx, g, target{}, func(u *User, r *rights) error {
 		return g.mayRenewLease(ctx, u, r, id)
+	}, func(ctx context.Context, s tenantStore) (kv.Lease, error) {
+		return s.LeaseKeepAlive(ctx, id)
 	})
-	if err != nil {
-		return kv.Lease{}, err
-	}
-	return store.LeaseKeepAlive(ctx, id)
 }
 
 // LeaseTimeToLive implements kv.Store. It needs a user, and permission to read the keys if
@@ -260,11 +273,10 @@ func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, er
 func (g *Guard) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
 ) (kv.Lease, error) {
-	store, err := g.enter(ctx, target{}, anyUser)
-	if err != nil {
-		return kv.Lease{}, err
-	}
-	lease, err := store.LeaseTimeToLive(ctx, id, keys)
+	lease, err := inTenant(ctx, g, target{}, anyUser,
+		func(ctx context.Context, s tenantStore) (kv.Lease, error) {
+			return s.LeaseTimeToLive(ctx, id, keys)
+		})
 	if err != nil || !keys {
 		return lease, err
 	}
@@ -318,11 +330,8 @@ func (g *Guard) requireLeaseKeys(ctx context.Context, ids ...kv.LeaseID) error {
 // Leases implements kv.Store. As in etcd, it needs permission to read all keys that are
 // attached to leases.
 func (g *Guard) Leases(ctx context.Context) (kv.LeaseList, error) {
-	store, err := g.enter(ctx, target{}, anyUser)
-	if err != nil {
-		return kv.LeaseList{}, err
-	}
-	list, err := store.Leases(ctx)
+	list, err := inTenant(ctx, g, target{}, anyUser,
+		func(ctx context.Context, s tenantStore) (kv.LeaseList, error) { return s.Leases(ctx) })
 	if err != nil {
 		return list, err
 	}

@@ -5,10 +5,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
+
+// errResume ends a watch that can resume in the new tenant of its keys.
+var errResume = fmt.Errorf("%w: %w", errTenantChanged, kv.ErrRerouted)
 
 // guardedWatches are the watches of one caller. When one of them is not allowed any more,
 // the stream ends.
@@ -70,6 +74,8 @@ func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	switch {
 	case err != nil:
 		return 0, err
+	case continues(w.tenant, t):
+		return 0, errResume
 	case t.Shard != w.tenant.Shard:
 		return 0, errTenantChanged
 	}
@@ -80,7 +86,7 @@ func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	w.mu.Lock()
 	w.spans[id] = req.Range
 	w.mu.Unlock()
-	if now := w.keeper.known.Load(); before == nil || now.version != before.version {
+	if now := w.keeper.latest(); !now.sameAs(before) {
 		w.recheck(now)
 	}
 	return id, nil
@@ -153,13 +159,18 @@ func (w *guardedWatches) mayContinue(u *User, r *rights, keys kv.Range) error {
 		return err
 	}
 	switch t, err := r.route(u, sessionOf(w.caller).credentials().Tenant, target{keys: &keys}); {
-	case errors.Is(err, errHandover):
-		return nil // its end is checked too
+	case errors.Is(err, kv.ErrRerouted):
+		if to, _ := r.view.catalog.Owners(keys); continues(w.tenant, to) {
+			return errResume // the default tenant's next revisions are not those of the keys
+		}
+		return nil // the end of the pause is checked too
 	case err != nil:
 		return err
+	case continues(w.tenant, t):
+		return errResume
 	case t.Name != w.tenant.Name: // the client must not resume: revisions differ
 		return kv.Invalid("the watched keys are now those of the tenant %q; list them again",
-			t.label())
+			t.Label())
 	case t.Shard != w.tenant.Shard:
 		return errTenantChanged
 	}

@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -35,8 +38,9 @@ const (
 // concurrent use.
 type Keeper struct {
 	records kv.RecordStore
-	// host is nil if records is no Host.
+	// host and tenants are nil if records is no Host.
 	host      Host
+	tenants   *hosting.Manager
 	log       *slog.Logger
 	policy    Policy
 	passwords *passwords
@@ -54,8 +58,10 @@ type Keeper struct {
 	// retrying serializes the changes that have had a conflict.
 	retrying chan struct{}
 	pollNow  chan struct{}
-	stop     context.CancelFunc
-	stopped  sync.WaitGroup
+	// running ends with stop.
+	running context.Context
+	stop    context.CancelFunc
+	stopped sync.WaitGroup
 
 	mu sync.Mutex
 	// watches are notified of changes.
@@ -76,17 +82,15 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	}
 	k.host, _ = records.(Host)
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
-		if v, err := newView(r); err == nil && !k.lacksEnable(v) {
+		if v, err := k.newView(r); err == nil && !k.lacksEnable(v) {
 			k.updateAccounts(v)
 			k.known.Store(v)
 		}
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	k.stop = stop
+	k.running, k.stop = ctx, stop
 	if k.host != nil {
-		k.host.Answer(viewTopic, k.answerView)
-		k.host.Answer(enabledTopic, k.answerEnabled)
-		k.stopped.Go(func() { k.settleAbandoned(ctx) })
+		k.startHosting(ctx)
 	}
 	if policy.RootReset != nil {
 		k.stopped.Go(func() { k.serveResets(ctx, policy.RootReset) })
@@ -98,9 +102,24 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	return k
 }
 
+func (k *Keeper) startHosting(ctx context.Context) {
+	k.host.Answer(viewTopic, k.answerView)
+	k.host.Answer(enabledTopic, k.answerEnabled)
+	k.tenants = hosting.New(hosting.Config{
+		Node: k.host, Users: usersRecord{k}, Runtime: sched.RealTime{}, Log: k.log,
+		Temp: k.policy.Temp,
+	})
+	if k.policy.Registry != nil {
+		k.policy.Registry.MustRegister(k.tenants)
+	}
+	k.stopped.Go(func() { k.tenants.Run(ctx) })
+}
+
 // Close ends the keeper.
 func (k *Keeper) Close() {
+	k.mu.Lock() // hurry starts no goroutine after this
 	k.stop()
+	k.mu.Unlock()
 	k.stopped.Wait()
 }
 
@@ -150,6 +169,9 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Beyond(pollTimeout))
 	defer cancel()
 	r, err := k.records.Record(ctx, kv.RecordAuth, version)
+	if err == nil && k.needsMap(r, version) {
+		err = k.host.RefreshMap(ctx)
+	}
 	k.failure.Store(nil)
 	switch {
 	case err != nil:
@@ -167,6 +189,21 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	}
 }
 
+// needsMap reports whether a record is new, and may be about tenants that the node's map lacks, or
+// still has. Before the first fetch, any is new.
+func (k *Keeper) needsMap(r kv.Record, known uint64) bool {
+	v := k.known.Load()
+	if k.host == nil || v != nil && r.Version <= known && !v.confirmed.IsZero() {
+		return false
+	}
+	record, _ := ParseTables(r) // confirm has the error
+	if v != nil && r.Version <= known {
+		record = v.record
+	}
+	return k.shardMap().System.LastTenant != 0 ||
+		slices.ContainsFunc(record.Users, func(u User) bool { return u.Tenant != "" })
+}
+
 // confirm takes the result of a fetch. Fetches may end in any order: the newest record is at least
 // as new as any of them has found. The caller holds k.installing.
 func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, error) {
@@ -177,10 +214,9 @@ func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, er
 	if v != nil && r.Version <= v.version {
 		same := *v
 		same.confirmed, same.fetch = begun, number
-		k.known.Store(&same)
-		return &same, nil
+		return k.rejoin(same), nil
 	}
-	next, err := newView(r)
+	next, err := k.newView(r)
 	if err != nil {
 		return nil, err
 	}
@@ -255,14 +291,14 @@ func (k *Keeper) KnownRevision() uint64 {
 // unchangedSince reports whether the current view is fresh and has the same version as
 // before, which may be nil.
 func (k *Keeper) unchangedSince(before *view) bool {
-	v := k.known.Load()
+	v := k.latest()
 	return before != nil && v.isFresh() && v.version == before.version
 }
 
 // view returns a fresh view, fetching one if necessary. With stale, which is for
 // serializable reads, an expired view is accepted.
 func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
-	if v := k.known.Load(); v.isFresh() {
+	if v := k.latest(); v.isFresh() {
 		return v, nil
 	}
 	select {
@@ -271,7 +307,7 @@ func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
 		return nil, k.unknown()
 	}
 	for {
-		v := k.known.Load()
+		v := k.latest()
 		if v.isFresh() || v != nil && stale {
 			return v, nil
 		}
@@ -304,7 +340,8 @@ func (k *Keeper) check(
 	if errors.Is(refused, errExpired) && v.isFresh() && k.renewals.load(ctx, k.records) == nil {
 		refused = k.checkIn(ctx, v, allowed)
 	}
-	if refused == nil || errors.Is(refused, kv.ErrTimeout) {
+	if refused == nil || errors.Is(refused, kv.ErrTimeout) ||
+		errors.Is(refused, kv.ErrRerouted) {
 		return refused
 	}
 	again, err := k.fetch(ctx, fetches)
@@ -315,7 +352,7 @@ func (k *Keeper) check(
 			return err
 		}
 	}
-	if err != nil || again.version == v.version {
+	if err != nil || again.sameAs(v) {
 		return refused
 	}
 	return k.checkIn(ctx, again, allowed)
@@ -332,7 +369,7 @@ func (k *Keeper) checkIn(
 		return err
 	}
 	r := v.rights[u.Name]
-	meter.From(ctx).SetUser(u.Name, cmp.Or(r.home, defaultTenant).metered())
+	meter.From(ctx).SetUser(u.Name, metered(cmp.Or(r.home, defaultTenant)))
 	if r.home == nil {
 		return denied(&u.User, "do anything: its tenant is deleted")
 	}
@@ -386,7 +423,7 @@ func (k *Keeper) Tables(ctx context.Context, self func(u *User) bool) (*Tables, 
 }
 
 func (k *Keeper) readTables(ctx context.Context, self func(u *User) bool) (*Tables, error) {
-	v, err := k.newest(ctx)
+	v, err := k.newestCatalog(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 // Release 0.3.0 ignored roles in such tenants. The users that it has stored keep their rights,
 // unless their roles can only read.
 func (t *Tables) IsLimited(u *User) bool {
-	if home := t.named(u.Tenant); home == nil || !home.hasOwnKeys() {
+	if home := t.named(u.Tenant); home == nil || !home.HasOwnKeys() {
 		return false
 	}
 	var reads, writes bool
@@ -30,7 +30,7 @@ func (t *Tables) IsLimited(u *User) bool {
 // that the loss of its last role gives a user no rights.
 func (k *Keeper) limitUsers(ctx context.Context, before, after *Tables) error {
 	for i, u := range after.Users {
-		if home := after.named(u.Tenant); u.Limited || home == nil || !home.hasOwnKeys() {
+		if home := after.named(u.Tenant); u.Limited || home == nil || !home.HasOwnKeys() {
 			continue
 		}
 		old, _ := before.User(u.Name)

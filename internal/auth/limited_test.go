@@ -17,7 +17,7 @@ func TestRolesCountInATenant(t *testing.T) {
 		{grant, join, auth.RevokeRole("eve", "viewer")},
 		{join, grant, auth.DeleteRole("viewer")},
 	} {
-		inHosting(t, func(h *hosting) {
+		inHosting(t, func(h *hostCluster) {
 			h.is(h.create(h.there, auth.NewTenant{Name: "shop"}), nil)
 			h.is(h.put("shop", "a"), nil)
 			for _, change := range []auth.Change{addViewer, steps[0], steps[1]} {

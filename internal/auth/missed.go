@@ -18,7 +18,7 @@ func (k *Keeper) answerEnabled(query []byte) []byte {
 	if v == nil || !v.tables.Enabled || v.version <= version {
 		return nil
 	}
-	data, err := json.Marshal(&v.tables)
+	data, err := json.Marshal(&v.record)
 	if err != nil {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (k *Keeper) askIfEnabled(ctx context.Context) {
 		if n <= 0 {
 			continue
 		}
-		next, err := newView(kv.Record{Version: version, Data: a.Data[n:]})
+		next, err := k.newView(kv.Record{Version: version, Data: a.Data[n:]})
 		if err != nil {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
 			continue

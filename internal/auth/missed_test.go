@@ -12,7 +12,7 @@ import (
 
 // TestMissedEnableIsLearnedFromPeers has a node that reaches another, but not the system shard.
 func TestMissedEnableIsLearnedFromPeers(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		read := func(ctx context.Context) error {
 			_, err := h.here.Range(ctx, kv.RangeRequest{Serializable: true})
 			return err
@@ -39,7 +39,7 @@ type laggingHost struct{ *mortalHost }
 func (laggingHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, true }
 
 func TestRestartRemembersEnable(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.mortal.cutOff.Store(true)
 		k := auth.NewKeeper(laggingHost{h.mortal}, slog.New(slog.DiscardHandler), auth.Policy{})
 		defer k.Close()

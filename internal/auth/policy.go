@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/miruvor/miruvor/internal/core/timing"
@@ -23,8 +24,12 @@ type Policy struct {
 	BcryptCost int
 	// IgnoreCommonNames keeps client certificates from signing users in.
 	IgnoreCommonNames bool
-	// PrefixTenants makes a tenant of each empty prefix that is all that a user may use.
+	// PrefixTenants makes a tenant of each prefix that is all that a user may use.
 	PrefixTenants bool
+	// Temp is the directory for temporary files.
+	Temp string
+	// Registry gets the metrics of package hosting, unless it is nil.
+	Registry prometheus.Registerer
 	// Timers are the node's; nil is the defaults.
 	Timers *timing.Timers
 	// Meter gets each call of a client, unless it is nil.

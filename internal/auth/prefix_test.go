@@ -4,10 +4,9 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -23,7 +22,7 @@ func userOf(name, prefix string) auth.Change {
 // TestPrefixInAnyOrder makes Kamaji's calls. The tenant stays until its key and its user are gone.
 func TestPrefixInAnyOrder(t *testing.T) {
 	for i, order := range []string{"kru", "kur", "rku", "ruk", "ukr", "urk"} {
-		inHosting(t, func(h *hosting) {
+		inHosting(t, func(h *hostCluster) {
 			last := []auth.Change{grantPrefix("a", "/a/", auth.ReadWrite), auth.GrantRole("a", "a")}
 			h.change(auth.AddUser("a", nil), auth.AddRole("a"), last[i%2], last[1-i%2])
 			h.is(h.put("a", "/a/1"), nil)
@@ -46,14 +45,15 @@ func TestPrefixInAnyOrder(t *testing.T) {
 }
 
 func TestPrefixRules(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.is(h.put("root", "/used/1"), nil)
 		h.change(grantPrefix("reader", "/a/b/", auth.Read), userOf("b", "/a/b/"),
 			userOf("inner", "/a/b/c/"), userOf("outer", "/a/"), userOf("used", "/used/"),
 			auth.AddUser("second", nil), auth.GrantRole("second", "b"))
-		h.expectTenants(1)
+		h.expectTenants(2)
 		for user, want := range map[string]string{
-			"alice": "a-b", "b": "a-b", "inner": "a-b", "second": "a-b", "outer": "", "used": "",
+			"alice": "a-b", "b": "a-b", "inner": "a-b", "second": "a-b", "outer": "",
+			"used": "used",
 		} {
 			if got, err := h.there.TenantOf(h.by(user)); err != nil || got.Name != want {
 				h.t.Errorf("%s is in %q, %v", user, got.Name, err)
@@ -84,34 +84,34 @@ func TestPrefixRules(t *testing.T) {
 	})
 }
 
-// lateWriter applies transactions after a delay.
-type lateWriter struct {
+// fencedWriter lets a prefix become a tenant while a transaction is on its way, and refuses that.
+type fencedWriter struct {
 	auth.Front
-	delay time.Duration
+	h *hostCluster
 }
 
-func (l lateWriter) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	<-time.After(l.delay)
-	return l.Front.Txn(ctx, req)
+func (w fencedWriter) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	w.h.change(userOf("a", "/a/"))
+	changes := tenancy.ChangesOf(w.h.host.ShardMap(), kv.DefaultTenant)
+	if changes.RerouteTxn(kv.RouteOf(ctx), &req) {
+		return kv.TxnResponse{}, kv.ErrRerouted
+	}
+	return w.Front.Txn(ctx, req)
 }
 
-// TestPutRacesTakeover: an admitted put stops the takeover, or is not acknowledged.
-func TestPutRacesTakeover(t *testing.T) {
-	for tenants, delay := range []time.Duration{time.Millisecond, time.Second} {
-		inHosting(t, func(h *hosting) {
-			late, done := auth.NewGuard(lateWriter{h.host, delay}, h.there.Keeper), make(chan error)
-			<-time.After(time.Millisecond) // so that no poll is due
-			go func() {
-				_, err := kv.Put(h.by("root"), late, kv.PutRequest{Key: []byte("/a/1")})
-				done <- err
-			}()
-			synctest.Wait()
-			h.change(userOf("a", "/a/"))
-			h.is(<-done, []error{nil, kv.ErrUncertain}[tenants])
-			h.expectTenants(tenants)
-			stored, _ := h.store.Range(h.t.Context(), kv.RangeRequest{})
-			if seen := h.count("a", "/a/"); seen != 1-tenants || seen != len(stored.KVs) {
-				h.t.Errorf("%d keys of %d can be read", seen, len(stored.KVs))
+// A put follows its key. A transaction across the new border fails as a whole.
+func TestWriteRacesClaim(t *testing.T) {
+	for others, want := range []error{nil, kv.ErrInvalid} {
+		inHosting(t, func(h *hostCluster) {
+			var req kv.TxnRequest
+			for _, key := range []string{"/a/1", "/b/1"}[:1+others] {
+				req.Success = append(req.Success, kv.Op{Put: &kv.PutRequest{Key: []byte(key)}})
+			}
+			_, err := auth.NewGuard(fencedWriter{h.host, h}, h.there.Keeper).Txn(h.by("root"), req)
+			h.is(err, want)
+			left, _ := h.store.Range(h.t.Context(), kv.RangeRequest{})
+			if seen := h.count("a", "/a/"); seen != 1-others || len(left.KVs) > 0 {
+				h.t.Errorf("the tenant has %d keys, and default %v", seen, left.KVs)
 			}
 		})
 	}

@@ -1,72 +1,34 @@
 package auth
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"sort"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 var (
-	defaultTenant = &Tenant{}
+	defaultTenant = tenancy.Default
 
 	errTenantChanged = kv.Because(kv.ErrStopped, "the tenant has changed meanwhile; try again")
-	errHandover      = kv.Because(kv.ErrNotReady, "the keys are passing to another shard")
+	errPaused        = kv.Because(kv.ErrNotReady, "%v", kv.ErrRerouted)
 	// errCallersUnknown follows a restore without users.
 	errCallersUnknown = kv.Invalid("the cluster has tenants, and serves no keys until it can " +
 		`tell their callers apart: run "miruvor user add root --role root" and ` +
 		`"miruvor auth enable", and give each tenant a user with "miruvor tenant set --for"`)
 )
 
-func errAcross(a, b *Tenant) error {
-	return kv.Invalid("the request spans the tenants %q and %q; ask for the keys of one, or "+
-		"choose it with miruvor --tenant", a.label(), b.label())
-}
-
 func errForeignLease(t *Tenant) error {
 	return kv.Invalid("the key belongs to the tenant %q, and needs a lease that was granted there",
-		t.label())
+		t.Label())
 }
 
-func (t *Tenant) label() string { return cmp.Or(t.Name, DefaultTenant) }
-
-// hasOwnKeys reports whether the tenant has a key space of its own.
-func (t *Tenant) hasOwnKeys() bool { return t.Name != "" && len(t.Prefix) == 0 }
-
-func (t *Tenant) inHandover() bool { return t.Handover != Handover{} }
-
-func (t *Tenant) metered() meter.Tenant { return meter.Tenant{Name: t.Name, Shard: t.Shard} }
-
-// routes finds the tenants of some tables.
-type routes struct {
-	tables *Tables
-	// prefixes are in the order of their keys.
-	prefixes []prefixRoute
-}
-
-type prefixRoute struct {
-	keys   kv.Range
-	tenant *Tenant
-}
-
-func newRoutes(t *Tables) *routes {
-	r := &routes{tables: t}
-	for i := range t.Tenants {
-		if e := &t.Tenants[i]; len(e.Prefix) > 0 {
-			r.prefixes = append(r.prefixes, prefixRoute{kv.PrefixRange(e.Prefix), e})
-		}
-	}
-	slices.SortFunc(r.prefixes, func(a, b prefixRoute) int {
-		return bytes.Compare(a.keys.Start, b.keys.Start)
-	})
-	return r
-}
+func metered(t *Tenant) meter.Tenant { return meter.Tenant{Name: t.Name, Shard: t.Shard} }
 
 // named returns a tenant, or nil.
 func (t *Tables) named(name string) *Tenant {
@@ -77,23 +39,6 @@ func (t *Tables) named(name string) *Tenant {
 		return &t.Tenants[i]
 	}
 	return nil
-}
-
-// owners returns two of the tenants that have keys of a range, or the only one twice.
-func (r *routes) owners(keys kv.Range) (first, second *Tenant) {
-	rest := r.prefixes[sort.Search(len(r.prefixes), func(i int) bool {
-		end := r.prefixes[i].keys.End
-		return end == nil || bytes.Compare(end, keys.Start) > 0
-	}):]
-	switch {
-	case len(rest) > 0 && rest[0].keys.ContainsRange(keys):
-		return rest[0].tenant, rest[0].tenant
-	case len(rest) > 1 && rest[1].keys.Overlaps(keys):
-		return rest[0].tenant, rest[1].tenant
-	case len(rest) > 0 && rest[0].keys.Overlaps(keys):
-		return defaultTenant, rest[0].tenant
-	}
-	return defaultTenant, defaultTenant
 }
 
 // target has the keys of a call. The zero target is a call without keys.
@@ -141,17 +86,17 @@ func (q target) each(f func(kv.Range, *kv.PutRequest) error) (err error) {
 func (r *rights) route(u *User, asked string, q target) (*Tenant, error) {
 	home := r.home
 	if asked != "" {
-		switch home = r.routes.tables.named(asked); {
+		switch home = r.view.tables.named(asked); {
 		case home != r.home && !r.root:
 			return nil, denied(u, "choose a tenant: that needs the role root")
 		case home == nil:
-			return nil, noTenant(asked)
+			return nil, tenancy.NotFound(asked)
 		}
 	}
 	switch {
-	case home.inHandover():
-		return nil, errHandover
-	case home.hasOwnKeys() || len(r.routes.prefixes) == 0:
+	case home.Paused || r.paused:
+		return nil, kv.ErrRerouted
+	case home.HasOwnKeys() || !r.view.catalog.HasPrefixes():
 		return home, nil
 	case asked != "":
 		return r.routeByKeys(home, q)
@@ -164,22 +109,15 @@ func (r *rights) route(u *User, asked string, q target) (*Tenant, error) {
 // any range with the keys that it has, but stores no keys of others.
 func (r *rights) routeByKeys(chosen *Tenant, q target) (*Tenant, error) {
 	found := chosen
-	err := q.each(func(keys kv.Range, put *kv.PutRequest) error {
+	err := q.each(func(keys kv.Range, put *kv.PutRequest) (err error) {
 		if chosen != nil && put == nil {
 			return nil
 		}
-		first, second := r.routes.owners(keys)
-		switch found = cmp.Or(found, first); {
-		case first.inHandover() || second.inHandover():
-			return errHandover
-		case first != second:
-			return errAcross(first, second)
-		case first != found:
-			return errAcross(found, first)
-		case put != nil && put.Lease != 0 && found != r.home && !r.root:
+		found, err = r.view.catalog.Route(found, keys)
+		if err == nil && put != nil && put.Lease != 0 && found != r.home && !r.root {
 			return errForeignLease(found)
 		}
-		return nil
+		return err
 	})
 	return found, err
 }
@@ -192,9 +130,9 @@ func (r *rights) enter(ctx context.Context, u *User, q target) (*Tenant, error) 
 		return nil, err
 	}
 	if t != r.home {
-		meter.From(ctx).SetUser(u.Name, t.metered())
+		meter.From(ctx).SetUser(u.Name, metered(t))
 	}
-	return t, s.bind(t, r.home)
+	return t, s.bind(t, r)
 }
 
 // admit is check for a call that goes to a tenant, which it returns. Permissions come first, so
@@ -203,7 +141,7 @@ func (k *Keeper) admit(
 	ctx context.Context, q target, allowed func(*User, *rights) error,
 ) (t *Tenant, err error) {
 	if !k.Open() {
-		err = untilHandedOver(ctx, func() error {
+		err = k.untilRouted(ctx, func() error {
 			return k.check(ctx, q.stale, func(u *User, r *rights) (err error) {
 				if err = allowed(u, r); err == nil {
 					t, err = r.enter(ctx, u, q)
@@ -222,7 +160,7 @@ func (k *Keeper) admit(
 		return nil, errCallersUnknown
 	}
 	if asked := sessionOf(ctx).credentials().Tenant; asked != DefaultTenant {
-		return nil, noTenant(asked)
+		return nil, tenancy.NotFound(asked)
 	}
 	return defaultTenant, nil
 }
@@ -233,17 +171,33 @@ func (k *Keeper) admitRead(ctx context.Context, keys kv.Range, stale bool) (*Ten
 	})
 }
 
-// untilHandedOver calls try again while it returns errHandover, for about newestTimeout.
-func untilHandedOver(ctx context.Context, try func() error) error {
-	for range newestTimeout / retryInterval {
-		if err := try(); !errors.Is(err, errHandover) {
+// reroutePause is how often a call looks for a new catalog while its keys are paused.
+const reroutePause = 5 * time.Millisecond
+
+// untilRouted calls try again with each new catalog while it returns kv.ErrRerouted, for about
+// newestTimeout. A tenant that is not found may be new, or have a new shard.
+func (k *Keeper) untilRouted(ctx context.Context, try func() error) error {
+	var deadline time.Time
+	for {
+		before, err := k.latest(), try()
+		isMissing := errors.Is(err, kv.ErrTenantNotFound) && !errors.Is(err, kv.ErrUncertain)
+		if k.host == nil || !isMissing && !errors.Is(err, kv.ErrRerouted) {
 			return err
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
-			return errHandover
+		if k.latest().sameAs(before) {
+			_ = k.host.RefreshMap(ctx) // the next try has the error
+		}
+		if isMissing && k.latest().sameAs(before) {
+			return err
+		}
+		deadline = cmp.Or(deadline, time.Now().Add(newestTimeout))
+		for i := 0; i < int(pollInterval/reroutePause) && k.latest().sameAs(before); i++ {
+			if !(sched.RealTime{}).Sleep(ctx, reroutePause) {
+				return errPaused
+			}
+		}
+		if time.Now().After(deadline) {
+			return errPaused
 		}
 	}
-	return errHandover
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -27,6 +28,8 @@ type session struct {
 	// bound is the tenant of its first call. No later call reaches another shard, so a list never
 	// has pages of two.
 	bound atomic.Pointer[Tenant]
+	// boundBy is the version of the catalog that has chosen it.
+	boundBy atomic.Uint64
 	// cluster is the cluster ID of that tenant, 0 for the default tenant.
 	cluster atomic.Uint64
 	// parent is the session that this one was forked from, if any.
@@ -63,18 +66,39 @@ func (s *session) tenant() *Tenant {
 	return s.bound.Load()
 }
 
-// bind returns an error if an earlier call has gone to another shard. home is the caller's tenant.
-func (s *session) bind(t, home *Tenant) error {
-	if s == nil || s.bound.CompareAndSwap(nil, t) {
+// bind returns an error if an earlier call has gone to another shard. But a request follows its
+// prefix into a new tenant, which has the same history and leases.
+func (s *session) bind(t *Tenant, r *rights) error {
+	if s == nil {
 		return nil
 	}
-	switch first := s.bound.Load(); first.Shard {
-	case t.Shard:
+	if s.bound.CompareAndSwap(nil, t) {
+		s.boundBy.Store(r.view.catalog.Version)
 		return nil
-	case home.Shard:
-		return errAcross(first, t)
+	}
+	switch first := s.bound.Load(); {
+	case first.Shard == t.Shard:
+		return nil
+	case continues(first, t) && t.Since > s.boundBy.Load():
+		s.bound.Store(t)
+		return nil
+	case first.Shard == r.home.Shard:
+		return tenancy.Across(first, t)
 	}
 	return errTenantChanged
+}
+
+// continues reports whether keys that pass from one tenant to another keep their revisions.
+func continues(from, to *Tenant) bool {
+	return from == defaultTenant && len(to.Prefix) > 0 && to.Since != 0
+}
+
+// rebind forgets the tenant of a call that has had no effect. before is that of earlier calls.
+func (s *session) rebind(before *Tenant) {
+	if s != nil && before == nil {
+		s.bound.Store(nil)
+		s.cluster.Store(0)
+	}
 }
 
 // BoundShard returns the tenant that the calls of a request have reached so far.
@@ -114,7 +138,7 @@ func (k *Keeper) AsNodeInTenant(ctx context.Context) (context.Context, bool) {
 		return AsNode(ctx), true
 	}
 	ctx = fork(ctx)
-	err := k.checkIn(ctx, k.known.Load(), func(u *User, r *rights) error {
+	err := k.checkIn(ctx, k.latest(), func(u *User, r *rights) error {
 		_, err := r.enter(ctx, u, target{})
 		return err
 	})

@@ -40,8 +40,9 @@ type rights struct {
 	// tenant, and the user may read and write all its keys.
 	home  *Tenant
 	owner bool
-	// routes is set in a view.
-	routes *routes
+	// view and paused are set in a view. paused means that the user may be passing to a tenant.
+	view   *view
+	paused bool
 }
 
 // rightsOf collects the permissions of a user's roles. Roles that don't exist have none.
@@ -50,7 +51,7 @@ func rightsOf(t *Tables, u *User) *rights {
 	switch {
 	case home == nil:
 		return &rights{}
-	case home.hasOwnKeys() && !t.IsLimited(u):
+	case home.HasOwnKeys() && !t.IsLimited(u):
 		return &rights{home: home, owner: true, read: spans{{}}, write: spans{{}}}
 	}
 	var read, write []kv.Range

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -64,6 +65,8 @@ type User struct {
 	Name string `json:"name"`
 	// Tenant is empty for a user of the default tenant.
 	Tenant string `json:"tenant,omitempty"`
+	// TenantID is only in the record. It tells that tenant from a later one of its name.
+	TenantID kv.TenantID `json:"tenant_id,omitempty"`
 	// PasswordHash is bcrypt's. It is empty if the user signs in by certificate only.
 	PasswordHash []byte   `json:"password_hash,omitempty"`
 	Roles        []string `json:"roles,omitempty"`
@@ -94,11 +97,11 @@ type Tables struct {
 	// Revision grows with each change. It is 1 in a new cluster.
 	Revision uint64 `json:"revision"`
 	// Enabled is true if authentication is enabled.
-	Enabled bool     `json:"enabled"`
-	Users   []User   `json:"users,omitempty"`
-	Roles   []Role   `json:"roles,omitempty"`
-	Tenants []Tenant `json:"tenants,omitempty"`
-	// Dropped has the shards that are yet to be deleted. Any node finishes that.
+	Enabled bool   `json:"enabled"`
+	Users   []User `json:"users,omitempty"`
+	Roles   []Role `json:"roles,omitempty"`
+	// Tenants are those of the catalog. In the record, they and Dropped are a tenancy.Listing.
+	Tenants []Tenant     `json:"tenants,omitempty"`
 	Dropped []kv.ShardID `json:"dropped,omitempty"`
 	// TokenKey signs tokens. Enabling authentication creates a new one. Without one, as
 	// after a restore, no token is valid, and the next sign-in creates a key.
@@ -115,7 +118,7 @@ func (t *Tables) Portable() *Tables {
 	return &portable
 }
 
-// ReadTables returns the stored users and roles, for the node itself, without a check
+// ReadTables returns the users, roles and tenants, for the node itself, without a check
 // of the caller.
 func ReadTables(ctx context.Context, records kv.RecordStore) (*Tables, error) {
 	r, err := records.Record(ctx, kv.RecordAuth, 0)
@@ -123,6 +126,10 @@ func ReadTables(ctx context.Context, records kv.RecordStore) (*Tables, error) {
 		return nil, err
 	}
 	t, err := ParseTables(r)
+	if host, ok := records.(Host); ok && err == nil {
+		err = host.RefreshMap(ctx)
+		t = t.joined(tenancy.NewCatalog(host.ShardMap(), t.Tenants))
+	}
 	return &t, err
 }
 

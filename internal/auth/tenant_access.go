@@ -5,21 +5,17 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // Host is implemented by a kv.RecordStore that can have tenants.
 type Host interface {
 	kv.Tenant
 	kv.TenantAdmin
-	meter.Cluster
+	hosting.Node
 	// DescribeTenant is TenantShards with states, for one tenant. The list is empty if it is gone.
 	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
-	// RefreshMap makes AskAll ask the nodes that the cluster has by now.
-	RefreshMap(ctx context.Context) error
-	// Support returns which features the cluster may use.
-	Support() feature.Support
 	// Use comes before a feature is stored, and bars a downgrade. It refuses during an upgrade.
 	Use(ctx context.Context, f feature.Feature) error
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
@@ -35,7 +31,7 @@ func (k *Keeper) HasTenants() bool {
 	if k == nil {
 		return false
 	}
-	v := k.known.Load()
+	v := k.latest()
 	return v != nil && len(v.tables.Tenants) > 0
 }
 

@@ -28,7 +28,7 @@ func (w eventfulWriter) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnRespo
 
 // TestPutBesideNewTenant: the change costs a put of other keys no read of the system shard.
 func TestPutBesideNewTenant(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		guard := auth.NewGuard(eventfulWriter{h.host, func() {
 			h.change(userOf("a", "/a/"))
 			h.mortal.cutOff.Store(true)
@@ -39,7 +39,7 @@ func TestPutBesideNewTenant(t *testing.T) {
 }
 
 func TestWatchOfTenantThatNodeHasYetToHearOf(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		<-time.After(time.Millisecond) // so that no poll is due
 		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
 		ctx := auth.NewContext(h.t.Context(), auth.Credentials{CommonName: "root", Tenant: "t"})
@@ -52,7 +52,7 @@ func TestWatchOfTenantThatNodeHasYetToHearOf(t *testing.T) {
 
 // TestNewUserAtCutOffNode: etcd's client gives up a watch that is refused, but not after a timeout.
 func TestNewUserAtCutOffNode(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.mortal.cutOff.Store(true)
 		h.is(h.create(h.there, auth.NewTenant{Name: "t"}), nil)
 		_, err := h.here.Range(h.by("t"), kv.RangeRequest{})
@@ -70,7 +70,7 @@ func (crowdedNode) Status(context.Context) (kv.Status, error) {
 }
 
 func TestStatusHidesTenantsFromLimitedUsers(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		guard := auth.NewGuard(crowdedNode{h.host}, h.there.Keeper)
 		for want, user := range []string{"alice", "root"} {
 			st, err := guard.Status(h.by(user))
@@ -82,7 +82,7 @@ func TestStatusHidesTenantsFromLimitedUsers(t *testing.T) {
 }
 
 func TestOwnTenantIsDescribedAlone(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.change(userOf("a", "/a/"), userOf("b", "/b/"))
 		if _, shards, err := h.there.Tenants(h.by("b"), "b"); err != nil || len(shards) != 1 {
 			h.t.Errorf("%d shards were asked: %v", len(shards), err)

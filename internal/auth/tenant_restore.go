@@ -3,14 +3,11 @@ package auth
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
-
-// Identity tells a tenant from earlier ones of its name. A restore does not change it.
-func (t *Tenant) Identity() kv.ShardID { return cmp.Or(t.FirstShard, t.Shard) }
 
 // TenantSettings say whose keys a file has.
 type TenantSettings struct {
@@ -61,49 +58,54 @@ func (t Tables) WithOnly(hasShard func(kv.ShardID) bool) *Tables {
 	return &t
 }
 
-// RestoreTenant gives a tenant a new shard, which n.Prepare fills. old is the shard to replace, or
-// 0 to create the tenant. It deletes the other shards of that name, which earlier attempts have
-// left. It needs the role root.
+// WithClaimsBefore returns the tables for the default tenant's keys at a revision. Of some tenants
+// it lists those that had taken their keys by then, whose prefixes would otherwise seem empty. The
+// users of the others return to the default tenant.
+func (t Tables) WithClaimsBefore(at kv.Revision, claims []Tenant) *Tables {
+	t.Tenants, t.Users = slices.Clone(t.Tenants), slices.Clone(t.Users)
+	for _, c := range claims {
+		switch i, listed := t.findTenant(c.Name); {
+		case c.Claimed < at && !listed:
+			t.Tenants = slices.Insert(t.Tenants, i, c)
+		case c.Claimed >= at && listed:
+			t.Tenants = slices.Delete(t.Tenants, i, i+1)
+			for j := range t.Users {
+				if t.Users[j].Tenant == c.Name {
+					t.Users[j].Tenant = ""
+				}
+			}
+		}
+	}
+	return &t
+}
+
+// RestoreTenant gives a tenant a new shard, which n fills. old is the shard to replace, or 0 to
+// create the tenant. It needs the role root.
 func (k *Keeper) RestoreTenant(ctx context.Context, n NewTenant, old kv.ShardID) (err error) {
 	ctx, a := k.audit(ctx, "RestoreTenant")
 	a.text("name", n.Name)
 	defer func() { err = a.end(err) }()
-	tables, err := k.forTenantChange(ctx)
-	if err == nil {
-		_, err = n.replace(old, 0)(*tables) // a refusal should cost no shard
-	}
+	v, err := k.forCatalogChange(ctx)
 	if err != nil {
 		return err
 	}
-	leftovers, err := k.detachedShards(ctx, tables, n.Name)
-	if err != nil {
-		return err
-	}
-	shard, err := k.host.AddTenant(ctx, n.Name, n.QuotaBytes)
-	if err != nil {
-		return err
-	}
-	if err = n.Prepare(ctx, shard); err == nil {
-		err = k.change(ctx, All(n.replace(old, shard), DropShards(leftovers...)), a.auditEntry)
-	}
-	if err != nil {
-		k.discard(ctx, shard)
-	}
-	return err
-}
-
-// replace puts a shard in the place of old. Calls wait for the handover, so that none reaches the
-// new shard while a node may still admit one to the old.
-func (n *NewTenant) replace(old, shard kv.ShardID) Change {
 	if old == 0 {
-		return n.add(shard)
+		_, err = k.create(ctx, v, &n, a.auditEntry)
+		return err
 	}
-	return All(ChangeTenant(n.Name, func(t *Tenant) error {
-		if t.Shard != old || t.inHandover() && !t.Handover.Restore {
-			return kv.Because(kv.ErrConflict, "another command has changed the tenant %q", n.Name)
-		}
-		t.FirstShard = t.Identity()
-		t.Shard, t.Handover = shard, Handover{ID: rand.Text(), Restore: true}
-		return nil
-	}), JoinTenant(n.Name, n.Users), DropShards(old))
+	t, users := v.tables.named(n.Name), JoinTenant(n.Name, n.Users)
+	if t == nil || t.Shard != old {
+		return tenancy.ErrAbandoned
+	}
+	if _, err := users(v.tables); err != nil { // a refusal should cost no shard
+		return err
+	}
+	fill := n.fill(t.Settings(n.QuotaBytes))
+	if t.Since != 0 { // else it was not imported, so it has no shard
+		fill.Replaces = old
+	}
+	if _, err := k.tenants.Fill(ctx, fill); err != nil {
+		return err
+	}
+	return k.change(ctx, users, a.auditEntry)
 }

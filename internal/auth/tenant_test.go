@@ -13,12 +13,14 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
-// hosting is a cluster that can have tenants. The node here has the faults of mortal.
-type hosting struct {
+// hostCluster is a cluster that can have tenants. The node here has the faults of mortal.
+type hostCluster struct {
 	*cluster
 	host   *fakehost.Host
 	mortal *mortalHost
@@ -30,6 +32,9 @@ type mortalHost struct {
 	steps  atomic.Int64
 	cutOff atomic.Bool
 }
+
+// Standing leaves the leader's work to the other node.
+func (*mortalHost) Standing() kv.Standing { return kv.Standing{Node: 2, Leader: 1} }
 
 func (m *mortalHost) Record(
 	ctx context.Context, name kv.RecordName, known uint64,
@@ -49,16 +54,16 @@ func (m *mortalHost) ReplaceRecord(
 	return m.Host.ReplaceRecord(ctx, name, version, data)
 }
 
-func (m *mortalHost) RemoveTenant(ctx context.Context, id kv.ShardID) error {
+func (m *mortalHost) ChangeMap(ctx context.Context, c tenancy.Command) error {
 	if m.steps.Add(-1) < 0 {
 		return kv.ErrStopped
 	}
-	return m.Host.RemoveTenant(ctx, id)
+	return m.Host.ChangeMap(ctx, c)
 }
 
-func inHosting(t *testing.T, f func(h *hosting)) {
+func inHosting(t *testing.T, f func(h *hostCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &hosting{host: &fakehost.Host{Store: kvfake.New()}}
+		h := &hostCluster{host: &fakehost.Host{Store: kvfake.New()}}
 		h.mortal = &mortalHost{Host: h.host}
 		h.mortal.steps.Store(math.MaxInt64)
 		guard := func(host auth.Host) *auth.Guard {
@@ -74,28 +79,28 @@ func inHosting(t *testing.T, f func(h *hosting)) {
 }
 
 // by returns the context for one request with a user's certificate.
-func (h *hosting) by(user string) context.Context {
+func (h *hostCluster) by(user string) context.Context {
 	return auth.NewContext(h.t.Context(), auth.Credentials{CommonName: user})
 }
 
-func (h *hosting) is(err, want error) {
+func (h *hostCluster) is(err, want error) {
 	h.t.Helper()
 	if !errors.Is(err, want) {
 		h.t.Fatalf("%v, want %v", err, want)
 	}
 }
 
-func (h *hosting) create(at *auth.Guard, n auth.NewTenant) error {
+func (h *hostCluster) create(at *auth.Guard, n auth.NewTenant) error {
 	_, err := at.CreateTenant(h.by("root"), n)
 	return err
 }
 
-func (h *hosting) put(user, key string) error {
+func (h *hostCluster) put(user, key string) error {
 	_, err := kv.Put(h.by(user), h.there, kv.PutRequest{Key: []byte(key)})
 	return err
 }
 
-func (h *hosting) count(user, prefix string) int {
+func (h *hostCluster) count(user, prefix string) int {
 	h.t.Helper()
 	resp, err := h.there.Range(h.by(user), kv.RangeRequest{Range: kv.PrefixRange([]byte(prefix))})
 	h.is(err, nil)
@@ -103,7 +108,7 @@ func (h *hosting) count(user, prefix string) int {
 }
 
 // expectTenants checks that there are n tenants, and no other shards.
-func (h *hosting) expectTenants(n int) {
+func (h *hostCluster) expectTenants(n int) {
 	h.t.Helper()
 	tables, shards, err := h.there.Tenants(h.by("root"), "")
 	if err != nil || len(tables.Tenants) != n || len(shards) != n {
@@ -112,7 +117,7 @@ func (h *hosting) expectTenants(n int) {
 }
 
 func TestRequestsStayOnTheirShard(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		all := auth.NewPermission(kv.Range{}, auth.ReadWrite)
 		h.change(auth.GrantPermission("reader", all))
 		h.is(h.put("alice", "a"), nil)
@@ -142,7 +147,7 @@ func TestRequestsStayOnTheirShard(t *testing.T) {
 }
 
 func TestConcurrentTenantCommands(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		during := func(other func() error) auth.NewTenant {
 			prepare := func(context.Context, kv.ShardID) error { return other() }
 			return auth.NewTenant{Name: "t", Prepare: prepare}
@@ -151,7 +156,7 @@ func TestConcurrentTenantCommands(t *testing.T) {
 		h.is(h.create(h.here, during(remove)), kv.ErrConflict)
 		h.expectTenants(0)
 		create := func() error { return h.create(h.there, auth.NewTenant{Name: "t"}) }
-		h.is(h.create(h.here, during(create)), auth.ErrTenantExists)
+		h.is(h.create(h.here, during(create)), kv.ErrTenantExists)
 		h.expectTenants(1)
 		h.is(h.put("t", "a"), nil)
 	})
@@ -160,7 +165,7 @@ func TestConcurrentTenantCommands(t *testing.T) {
 // TestInterruptedTenantCommands: a node dies after each step, and another repeats the command.
 func TestInterruptedTenantCommands(t *testing.T) {
 	for steps := range int64(5) {
-		inHosting(t, func(h *hosting) {
+		inHosting(t, func(h *hostCluster) {
 			try := func(tenants int, command func(*auth.Guard) error) {
 				h.mortal.steps.Store(steps)
 				if command(h.here) != nil {
@@ -170,6 +175,8 @@ func TestInterruptedTenantCommands(t *testing.T) {
 				h.expectTenants(tenants)
 			}
 			try(1, func(g *auth.Guard) error { return h.create(g, auth.NewTenant{Name: "t"}) })
+			h.is(h.put("t", "a"), nil)
+			try(1, h.restore)
 			try(0, func(g *auth.Guard) error { return g.DeleteTenant(h.by("root"), "t") })
 			try(1, func(g *auth.Guard) error { return g.Change(h.by("root"), userOf("a", "/a/")) })
 			h.count("a", "/a/")
@@ -179,13 +186,25 @@ func TestInterruptedTenantCommands(t *testing.T) {
 	}
 }
 
+func (h *hostCluster) restore(at *auth.Guard) error {
+	old, err := h.there.TenantOf(h.by("t"))
+	h.is(err, nil)
+	return at.RestoreTenant(h.by("root"), auth.NewTenant{Name: "t"}, old.Shard)
+}
+
+func (h *hostCluster) addDetached(name string) kv.ShardID {
+	id, err := hosting.AddDetached(h.t.Context(), h.host, name, 0)
+	h.is(err, nil)
+	return id
+}
+
 func TestDetachedDataIsKept(t *testing.T) {
-	inHosting(t, func(h *hosting) {
-		id, _ := h.host.AddTenant(h.t.Context(), "t", 0)
+	inHosting(t, func(h *hostCluster) {
+		id := h.addDetached("t")
 		store, _ := h.host.Tenant(h.t.Context(), id)
 		_, err := kv.Put(h.t.Context(), store, kv.PutRequest{Key: []byte("a")})
 		h.is(err, nil)
-		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), auth.ErrTenantExists)
+		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), kv.ErrTenantExists)
 		h.is(h.create(h.here, auth.NewTenant{Name: "t", Adopt: true}), nil)
 		if h.count("t", "") != 1 {
 			h.t.Error("the key is lost")
@@ -195,7 +214,7 @@ func TestDetachedDataIsKept(t *testing.T) {
 
 // TestTenantsKeepTheirJWTs: a new neighbor does not make a tenant's clients sign in again.
 func TestTenantsKeepTheirJWTs(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		tokens, err := auth.NewJWT("HS256", auth.NewTokenKey(), nil)
 		h.is(err, nil)
 		k := auth.NewKeeper(h.host, slog.New(slog.DiscardHandler), auth.Policy{JWT: tokens})
@@ -218,7 +237,7 @@ func TestTenantsKeepTheirJWTs(t *testing.T) {
 }
 
 func TestFullRecordRefusesTenants(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.is(h.create(h.here, auth.NewTenant{Name: "last"}), nil)
 		h.change(auth.AddRole(strings.Repeat("x", kv.RecordBytesMax-10_000)))
 		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), kv.ErrInvalid)
@@ -227,25 +246,24 @@ func TestFullRecordRefusesTenants(t *testing.T) {
 	})
 }
 
-// A recovery has kept the shard from a restore, and the users from before it.
+// A recovery under 0.3.0 has kept the shard from a restore, and the users from before it.
 func TestTenantWithoutShardAdoptsOne(t *testing.T) {
-	inHosting(t, func(h *hosting) {
-		old, err := h.there.CreateTenant(h.by("root"), auth.NewTenant{Name: "shop"})
-		h.is(err, nil)
-		_, err = h.host.AddTenant(h.t.Context(), "shop", 0)
-		h.is(err, nil)
+	inHosting(t, func(h *hostCluster) {
+		old := h.addListed(auth.Tenant{Name: "shop"})
+		h.addDetached("shop")
 		adopt := auth.NewTenant{Name: "shop", Adopt: true}
-		h.is(h.create(h.there, adopt), auth.ErrTenantExists)
-		h.is(h.host.RemoveTenant(h.t.Context(), old.Shard), nil)
+		h.is(h.host.ChangeMap(h.t.Context(), tenancy.Discard(old)), nil)
 		h.is(h.put("shop", "a"), kv.ErrTenantNotFound)
 		h.is(h.create(h.there, adopt), nil)
 		h.is(h.put("shop", "a"), nil)
 		h.expectTenants(1)
+		h.addDetached("shop")
+		h.is(h.create(h.there, adopt), kv.ErrTenantExists)
 	})
 }
 
 func TestTenantLeavesRevisionsForItsRestore(t *testing.T) {
-	inHosting(t, func(h *hosting) {
+	inHosting(t, func(h *hostCluster) {
 		h.is(h.create(h.there, auth.NewTenant{Name: "shop"}), nil)
 		_, err := h.there.BumpRevision(h.by("shop"), kv.BumpMax)
 		h.is(err, kv.ErrInvalid)

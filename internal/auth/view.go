@@ -3,18 +3,24 @@ package auth
 import (
 	"bytes"
 	"context"
-	"slices"
+	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// view is an immutable snapshot of the users and roles.
+// view is an immutable snapshot of the users, roles and tenants.
 type view struct {
-	tables  Tables
+	record  Tables
 	version uint64
+	// tables is record, joined with the catalog of shards.
+	tables  Tables
+	shards  *placement.Map
+	catalog *tenancy.Catalog
 	rights  map[string]*rights
-	routes  *routes
+	demand  func() *tenancy.Demand
 	// confirmed is the start of the last fetch that found this version current, and fetch
 	// is its number. since is the end of the first such fetch. All are zero for a view
 	// from local storage or from a peer.
@@ -29,20 +35,36 @@ func (v *view) isFresh() bool {
 		(!v.tables.Enabled || time.Since(v.confirmed) < ViewTTL)
 }
 
-func newView(r kv.Record) (*view, error) {
+// sameAs reports whether two views, of which o may be nil, decide alike.
+func (v *view) sameAs(o *view) bool { return o != nil && v.catalog == o.catalog }
+
+// mapVersion returns that of the catalog. v may be nil.
+func (v *view) mapVersion() uint64 {
+	if v == nil {
+		return 1
+	}
+	return v.catalog.Version
+}
+
+func (k *Keeper) newView(r kv.Record) (*view, error) {
 	t, err := ParseTables(r)
 	if err != nil {
 		return nil, err
 	}
-	v := &view{
-		tables: t, version: r.Version, rights: make(map[string]*rights, len(t.Users)),
+	return k.join(&view{record: t, version: r.Version}, k.shardMap()), nil
+}
+
+// join completes a view that is not published yet, and returns it.
+func (k *Keeper) join(v *view, m *placement.Map) *view {
+	v.shards, v.catalog = m, tenancy.NewCatalog(m, v.record.Tenants)
+	v.tables, v.rights = v.record.joined(v.catalog), make(map[string]*rights, len(v.record.Users))
+	for i := range v.tables.Users {
+		r := rightsOf(&v.tables, &v.tables.Users[i])
+		r.view, r.paused = v, r.enclosing(v.catalog).Paused
+		v.rights[v.tables.Users[i].Name] = r
 	}
-	v.routes = newRoutes(&t)
-	for i := range t.Users {
-		r := rightsOf(&t, &t.Users[i])
-		r.routes, v.rights[t.Users[i].Name] = v.routes, r
-	}
-	return v, nil
+	v.demand = sync.OnceValue(func() *tenancy.Demand { return v.newDemand(k.policy.PrefixTenants) })
+	return v
 }
 
 // caller is the user that a call is from.
@@ -90,15 +112,5 @@ func narrows(before, after *Tables) bool {
 			return true
 		}
 	}
-	return reroutes(before, after)
-}
-
-// reroutes reports whether a tenant has lost its shard, or a handover has begun. The end of one
-// does not count: a node reads the tables again for each call that waits for it.
-func reroutes(before, after *Tables) bool {
-	_, begun := after.unsettled(before)
-	return len(begun.handovers) > 0 || slices.ContainsFunc(before.Tenants, func(old Tenant) bool {
-		now := after.named(old.Name)
-		return !old.inHandover() && (now == nil || now.Shard != old.Shard)
-	})
+	return false
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -74,7 +75,7 @@ func decodeUsers(d *decoder) *auth.Tables {
 // decodeOwner reads the only record of its block.
 func decodeOwner(d *decoder) *auth.TenantSettings {
 	s := &auth.TenantSettings{}
-	if json.Unmarshal(d.buf, s) != nil || auth.CheckTenantName(s.Name) != nil {
+	if json.Unmarshal(d.buf, s) != nil || tenancy.CheckName(s.Name) != nil {
 		d.fail("the tenant's settings have a form that this version does not know")
 	}
 	d.buf = nil

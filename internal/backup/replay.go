@@ -29,8 +29,9 @@ type Replay struct {
 	record   []byte
 	// start and history are the two files.
 	start, history Summary
-	users          *auth.Tables
-	leases         map[kv.LeaseID]kv.Lease
+	// users are those to restore, and lastUsers those at the end of the history.
+	users, lastUsers *auth.Tables
+	leases           map[kv.LeaseID]kv.Lease
 	// first has the leases of the first backup.
 	first map[kv.LeaseID]bool
 	// tenants is a temporary file in dir with the tenants' sections of the first backup, or nil.
@@ -85,7 +86,9 @@ func (p *Replay) writeTenants(out *writer, sum *Summary) error {
 	if err := out.flush(); err != nil || p.tenants == nil {
 		return err
 	}
+	omitted := sum.Tenants.Omitted - p.start.Tenants.Count
 	sum.Tenants = p.start.Tenants
+	sum.Tenants.Omitted = omitted
 	_, err := io.Copy(out, io.NewSectionReader(p.tenants, 0, math.MaxInt64))
 	return err
 }
@@ -94,7 +97,7 @@ func (p *Replay) writeTenants(out *writer, sum *Summary) error {
 func (p *Replay) Continue(name string, src io.Reader) (err error) {
 	p.history, err = ReadHistory(name, src, Sink{
 		Users: func(t *auth.Tables) error {
-			p.users = cmp.Or(p.users, t)
+			p.users, p.lastUsers = cmp.Or(p.users, t), t
 			return nil
 		},
 		Change: func(e *kv.Event) error {
@@ -135,10 +138,14 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 			"of its history at %d", int64(at), int64(p.start.Revision), int64(p.history.Revision))
 	}
 	sum := Summary{Header: Header{Cluster: p.start.Cluster, Revision: at, Time: p.start.Time}}
-	if p.users != nil {
-		sum.noteUsers(p.users)
+	users := p.users
+	if p.lastUsers != nil {
+		users = users.WithClaimsBefore(at, p.newClaims())
 	}
-	out, err := newWriter(w, sum.Header, p.users)
+	if users != nil {
+		sum.noteUsers(users)
+	}
+	out, err := newWriter(w, sum.Header, users)
 	if err != nil {
 		return Summary{}, err
 	}
@@ -166,6 +173,14 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 		return Summary{}, err
 	}
 	return sum, nil
+}
+
+// newClaims returns the tenants that have taken keys from the default one during the history.
+func (p *Replay) newClaims() []auth.Tenant {
+	return slices.DeleteFunc(slices.Clone(p.lastUsers.Tenants), func(t auth.Tenant) bool {
+		_, err := p.users.Tenant(t.Name)
+		return t.Claimed < p.start.Revision || err == nil && p.tenants != nil
+	})
 }
 
 // merger consumes versions grouped by key, and writes each key's version as of revision at.

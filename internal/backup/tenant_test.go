@@ -118,7 +118,7 @@ func TestTenantsChangeDuringABackup(t *testing.T) {
 		}, "a:a(void) a:aa7 b:bb7 omits 0"},
 		"deleted": {func(h *host) { h.replace(h.tables.Tenants[1]) }, "a:a(void) b:bb7 omits 1"},
 		"restored": {func(h *host) {
-			h.replace(auth.Tenant{Name: "a", Shard: third, FirstShard: kv.FirstTenant})
+			h.replace(auth.Tenant{Name: "a", Shard: third, ID: kv.TenantID(kv.FirstTenant)})
 		}, "a:a(void) a:cc7 b:bb7 omits 0"},
 		"somebody else gets its name": {func(h *host) {
 			h.replace(auth.Tenant{Name: "a", Shard: third})

@@ -4,13 +4,12 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // Config has what a Store needs. Endpoints are only for a cluster, Go and Copies for a tenant.
@@ -32,7 +31,7 @@ type Config struct {
 	Copies         chan struct{}
 	Limits         kv.Limits
 	RequestTimeout time.Duration
-	Runtime        Runtime
+	Runtime        sched.Runtime
 	Log            *slog.Logger
 }
 
@@ -94,42 +93,4 @@ type Stream interface {
 	// Progress asks for a response with the current revision, if the source may skip revisions.
 	Progress()
 	Close()
-}
-
-// Runtime is time, chance and concurrency: RealTime, or the simulator.
-type Runtime interface {
-	Now() time.Time
-	// Sleep returns false if ctx ends first.
-	Sleep(ctx context.Context, d time.Duration) bool
-	Random() uint64
-	// Parallel runs tasks concurrently, and waits for all.
-	Parallel(tasks ...func())
-}
-
-// RealTime is the Runtime of a server.
-type RealTime struct{}
-
-// Now implements Runtime.
-func (RealTime) Now() time.Time { return time.Now() }
-
-// Random implements Runtime.
-func (RealTime) Random() uint64 { return rand.Uint64() }
-
-// Sleep implements Runtime.
-func (RealTime) Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// Parallel implements Runtime.
-func (RealTime) Parallel(tasks ...func()) {
-	var running sync.WaitGroup
-	for _, task := range tasks {
-		running.Go(task)
-	}
-	running.Wait()
 }

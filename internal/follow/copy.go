@@ -185,11 +185,17 @@ func (s *session) replace(ctx context.Context, next record, snap *snapshot, then
 	if err == nil {
 		err = s.restoreVersions(ctx, snap)
 	}
-	if err == nil {
-		err = s.compact(ctx, snap.Compacted)
+	if err != nil {
+		return err
 	}
+	return s.finishCopy(ctx, snap.Compacted, then)
+}
+
+// finishCopy compacts what the source has, and leaves the mode of copying.
+func (s *session) finishCopy(ctx context.Context, floor kv.Revision, then wire.Mode) error {
+	err := s.compact(ctx, floor)
 	if err == nil {
-		next = *s.link.record
+		next := *s.link.record
 		next.Mode = then
 		s.link.record, _, err = s.set(ctx, next)
 	}

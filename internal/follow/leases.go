@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // leaseMirror has the leases of this cluster. A lease is true if the source has listed it in the
@@ -115,20 +116,4 @@ func (l link) mendLeases(ctx context.Context, ids []kv.LeaseID) error {
 	})
 }
 
-// parallelMax is the number of concurrent calls in each.
-const parallelMax = 32
-
-// each calls f with 0 to n-1, several at a time, and returns one of the errors.
-func (s *Store) each(n int, f func(i int) error) error {
-	tasks := make([]func(), min(n, parallelMax))
-	errs := make([]error, len(tasks))
-	for t := range tasks {
-		tasks[t] = func() {
-			for i := t; i < n && errs[t] == nil; i += len(tasks) {
-				errs[t] = f(i)
-			}
-		}
-	}
-	s.cfg.Runtime.Parallel(tasks...)
-	return cmp.Or(errs...)
-}
+func (s *Store) each(n int, f func(i int) error) error { return sched.Each(s.cfg.Runtime, n, f) }

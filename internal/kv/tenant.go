@@ -6,13 +6,17 @@ import (
 )
 
 // A tenant is one shard with its own keys, revisions, leases, compaction and alarms (decision 50).
-// The ID of that shard identifies it.
+// Requests name it by the ID of that shard.
 const (
 	// DefaultTenant has the keys of all other shards.
 	DefaultTenant = SystemShard
 	// FirstTenant is the lowest ID of a tenant's shard.
 	FirstTenant ShardID = 1_000_001
 )
+
+// TenantID identifies a tenant, whichever shard it has. It is the ID of its first shard, and 0 for
+// the default tenant.
+type TenantID uint32
 
 // The quota of a tenant counts its keys and values, old versions included.
 const (
@@ -22,6 +26,12 @@ const (
 
 // ErrTenantNotFound is a tenant that the cluster does not have, or no longer.
 var ErrTenantNotFound = errors.New("tenant not found")
+
+// ErrTenantExists refuses a second tenant of the same name.
+var ErrTenantExists = errors.New("the tenant exists already")
+
+// ErrRerouted refuses a request whose tenant has to be chosen again. It has had no effect.
+var ErrRerouted = errors.New("the keys are passing to another shard")
 
 // ErrTenantLost is a tenant of which a recovery found no replica. To its clients, an empty store
 // would mean that all keys were deleted.
@@ -61,6 +71,8 @@ type TenantShard struct {
 	Nodes []NodeID
 	// Lost tenants return ErrTenantLost.
 	Lost bool
+	// Filling means that a job writes the shard, and no client reaches it yet.
+	Filling bool
 	// State is zero if no replica has answered.
 	State TenantState
 }
@@ -85,18 +97,11 @@ type TenantsStatus struct {
 	Lost []string `json:"lost,omitempty"`
 }
 
-// TenantAdmin manages the shards of tenants. Package auth decides who reaches them. Methods with an
-// ID return ErrTenantNotFound.
+// TenantAdmin has the shards of tenants. Package auth decides who reaches them.
 type TenantAdmin interface {
-	// AddTenant creates an empty tenant, and returns once it serves. A quota of 0 is the default.
-	// After an error that is no refusal, the shard may exist.
-	AddTenant(ctx context.Context, name string, quotaBytes int64) (ShardID, error)
-	SetTenantQuota(ctx context.Context, id ShardID, quotaBytes int64) error
-	// RemoveTenant deletes a tenant with all its data.
-	RemoveTenant(ctx context.Context, id ShardID) error
 	// TenantShards lists all tenants by their IDs. For their states it asks all nodes.
 	TenantShards(ctx context.Context, withStates bool) ([]TenantShard, error)
-	// Tenant returns a tenant other than the default one. It blocks only if this node has not heard
-	// of it yet. It returns ErrTenantLost.
+	// Tenant returns a tenant, which may be the default one. It blocks only if this node has not
+	// heard of it yet. It returns ErrTenantNotFound and ErrTenantLost.
 	Tenant(ctx context.Context, id ShardID) (Tenant, error)
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -35,8 +36,11 @@ func (n *Node) updateTenants(m *placement.Map) {
 	n.tenants.Store(&all)
 }
 
-// Tenant implements kv.TenantAdmin. The result is a *Tenant.
+// Tenant implements kv.TenantAdmin. The result is the node itself, or a *Tenant.
 func (n *Node) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
+	if id == kv.DefaultTenant {
+		return n, nil
+	}
 	for refreshed := false; ; refreshed = true {
 		if t := (*n.tenants.Load())[id]; t != nil {
 			if t.lost {
@@ -61,23 +65,24 @@ func (n *Node) TenantRevision(id kv.ShardID) kv.Revision {
 	return 0
 }
 
-// AddTenant implements kv.TenantAdmin.
-func (n *Node) AddTenant(ctx context.Context, name string, quotaBytes int64) (kv.ShardID, error) {
+// ShardMap implements hosting.Node.
+func (n *Node) ShardMap() *placement.Map { return n.shards.Map() }
+
+// ChangeMap implements hosting.Node.
+func (n *Node) ChangeMap(ctx context.Context, c tenancy.Command) error {
+	return n.changeMap(ctx, c)
+}
+
+// Room implements hosting.Node.
+func (n *Node) Room(ctx context.Context) (tenancy.Room, error) {
 	reports, err := n.reports(ctx)
-	if err != nil {
-		return 0, err
-	}
-	var id kv.ShardID
-	err = n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		next, err := m.AddTenant(name, quotaBytes, reports, n.directories())
-		id = next.System.LastTenant
-		return next, err
-	})
-	if err != nil {
-		return 0, err
-	}
-	_, err = n.store.of(id).Alarms(ctx) // it needs a leader and a quorum
-	return id, err
+	return tenancy.Room{Reports: reports, Directories: n.directories()}, err
+}
+
+// Fence implements hosting.Node.
+func (n *Node) Fence(ctx context.Context, shard kv.ShardID, f wire.Fence) error {
+	_, err := n.doAt(ctx, shard, worker.Request{Fence: &f, FenceShard: shard})
+	return err
 }
 
 // directories returns the incarnations of the replicas on this node, and on those that it has met.
@@ -89,20 +94,6 @@ func (n *Node) directories() map[kv.NodeID]kv.Incarnation {
 		}
 	}
 	return all
-}
-
-// SetTenantQuota implements kv.TenantAdmin.
-func (n *Node) SetTenantQuota(ctx context.Context, id kv.ShardID, quotaBytes int64) error {
-	return n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return m.SetQuota(id, quotaBytes)
-	})
-}
-
-// RemoveTenant implements kv.TenantAdmin.
-func (n *Node) RemoveTenant(ctx context.Context, id kv.ShardID) error {
-	return n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return m.RemoveTenant(id)
-	})
 }
 
 // TenantShards implements kv.TenantAdmin.
@@ -139,7 +130,7 @@ func (n *Node) tenantShards(
 		if only == kv.DefaultTenant || s.ID == only {
 			list = append(list, kv.TenantShard{
 				ID: s.ID, Name: s.Tenant.Name, QuotaBytes: s.Tenant.QuotaBytes, Nodes: s.Nodes,
-				Lost: s.Tenant.Lost, State: newest[s.ID],
+				Lost: s.Tenant.Lost, Filling: s.Tenant.State.IsNew(), State: newest[s.ID],
 			})
 		}
 	}

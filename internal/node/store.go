@@ -186,7 +186,7 @@ func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
 	if req.Map == nil {
-		req.Tenant, shard = s.tenant, cmp.Or(s.tenant, shard)
+		req.Tenant, req.Routed, shard = s.tenant, kv.RouteOf(ctx), cmp.Or(s.tenant, shard)
 	}
 	slot := s.limiters.slot(shard, &req)
 	if err := s.admit(ctx, shard, &req, &slot); err != nil {

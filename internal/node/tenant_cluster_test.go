@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -52,7 +53,7 @@ func TestTenantsKeepEarlierReleasesOut(t *testing.T) {
 	}
 	id := addTenant(t, n, 0)
 	c.wantFormat(1, feature.Tenants)
-	if err := n.RemoveTenant(t.Context(), id); err != nil {
+	if err := n.ChangeMap(t.Context(), tenancy.Discard(id)); err != nil {
 		t.Fatal(err)
 	}
 	if err := (handler{n}).Hello(hello); !strings.Contains(fmt.Sprint(err), "upgrade it") {
@@ -108,7 +109,7 @@ func TestRemovedTenantFreesItsSpace(t *testing.T) {
 		isFreed(n.engine.Metrics()) == nil {
 		t.Fatal("the values are not on disk")
 	}
-	if err := n.RemoveTenant(t.Context(), removed); err != nil {
+	if err := n.ChangeMap(t.Context(), tenancy.Discard(removed)); err != nil {
 		t.Fatal(err)
 	}
 	c.await("the engine", func() error { return isFreed(n.engine.Metrics()) })

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -27,7 +29,7 @@ func newTenantCluster(t *testing.T, size int, durability Durability) *testCluste
 
 func addTenant(t *testing.T, n *Node, quotaBytes int64) kv.ShardID {
 	t.Helper()
-	id, err := n.AddTenant(t.Context(), "test", quotaBytes)
+	id, err := hosting.AddDetached(t.Context(), n, "test", quotaBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +103,7 @@ func TestTenantsSurviveRestartsAndRemovals(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	stream, err := removed.Watch(ctx)
-	if err = errors.Join(err, n.RemoveTenant(ctx, a)); err != nil {
+	if err = errors.Join(err, n.ChangeMap(ctx, tenancy.Discard(a))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := stream.Next(ctx); !errors.Is(err, kv.ErrStopped) {

@@ -82,7 +82,7 @@ func newClientServer(
 	opened := make(chan struct{})
 	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
 	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
-	c.Auth.Timers = c.Node.Timers
+	c.Auth.Timers, c.Auth.Temp, c.Auth.Registry = c.Node.Timers, snapshotDir(&c.Node), registry
 	if dir := snapshotDir(&c.Node); dir != "" {
 		c.Auth.RootReset = datadir.RootResetIn(dir)
 	}

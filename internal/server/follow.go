@@ -17,10 +17,14 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/server/config"
 )
 
@@ -31,30 +35,23 @@ type followingNode struct {
 	kv.NodeAdmin
 	*tenantStores
 	meter.Cluster
+	hostCalls
 	auth.LocalLeases
 }
 
 var _ auth.Host = followingNode{}
 
-// Support implements auth.Host.
-func (f followingNode) Support() feature.Support { return f.node.Support() }
-
-// Use implements auth.Host.
-func (f followingNode) Use(ctx context.Context, used feature.Feature) error {
-	return f.node.Use(ctx, used)
-}
-
-// HadAuth implements auth.Host.
-func (f followingNode) HadAuth() bool { return f.node.HadAuth() }
-
-// NoteAuth implements auth.Host.
-func (f followingNode) NoteAuth(enabled bool) error { return f.node.NoteAuth(enabled) }
-
-// DescribeTenant implements auth.Host.
-func (f followingNode) DescribeTenant(
-	ctx context.Context, id kv.ShardID,
-) ([]kv.TenantShard, error) {
-	return f.node.DescribeTenant(ctx, id)
+// hostCalls is the part of auth.Host that only the node has.
+type hostCalls interface {
+	Support() feature.Support
+	Use(ctx context.Context, f feature.Feature) error
+	HadAuth() bool
+	NoteAuth(enabled bool) error
+	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
+	ShardMap() *placement.Map
+	ChangeMap(ctx context.Context, c tenancy.Command) error
+	Room(ctx context.Context) (tenancy.Room, error)
+	Fence(ctx context.Context, shard kv.ShardID, f wire.Fence) error
 }
 
 // startFollowing puts a follow.Store before the node and each tenant, and runs them until
@@ -64,7 +61,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 	store := follow.New(s.node, s.clusterConfig(c))
 	copies := make(chan struct{}, copiesMax)
 	tenants := &tenantStores{
-		TenantAdmin: s.node, node: s.node, ctx: ctx,
+		TenantAdmin: s.node, node: s.node, cluster: store, ctx: ctx,
 		configure: func(t *node.Tenant) follow.Config { return s.tenantConfig(c, t, copies) },
 	}
 	registry.MustRegister(store, tenants)
@@ -87,7 +84,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		cancel()
 		running.Wait()
 	}
-	return followingNode{store, s.node, s.node, tenants, s.node, s.node}
+	return followingNode{store, s.node, s.node, tenants, s.node, s.node, s.node}
 }
 
 // copiesMax is how many tenants copy their sources on one node at a time.
@@ -124,7 +121,7 @@ func (s *Server) tenantConfig(
 func (s *Server) followConfig(c *config.Resolved, t kv.Tenant, id kv.ShardID) follow.Config {
 	return follow.Config{
 		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
-		Runtime: follow.RealTime{}, Log: c.Node.Logger,
+		Runtime: sched.RealTime{}, Log: c.Node.Logger,
 		Forwarded: func(ctx context.Context, after kv.Revision) []kv.Revision {
 			return s.askForwarded(ctx, id, after)
 		},

@@ -18,6 +18,8 @@ import (
 type tenantStores struct {
 	kv.TenantAdmin
 	node *node.Node
+	// cluster is the Store of the default tenant.
+	cluster *follow.Store
 	// configure returns the configuration of a Store, but for Go.
 	configure func(*node.Tenant) follow.Config
 	// byShard maps a kv.ShardID to its *tenantStore.
@@ -46,6 +48,9 @@ func (all *tenantStores) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, 
 
 // Follower returns the Store of a tenant.
 func (all *tenantStores) Follower(ctx context.Context, id kv.ShardID) (*follow.Store, error) {
+	if id == kv.DefaultTenant {
+		return all.cluster, nil
+	}
 	t, err := all.node.Tenant(ctx, id)
 	if err != nil {
 		return nil, err

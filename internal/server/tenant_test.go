@@ -25,9 +25,11 @@ type landlord struct {
 	conn *grpc.ClientConn
 }
 
-func newLandlord(t *testing.T) *landlord {
+func newLandlord(t *testing.T) *landlord { return newLandlordWith(t, true) }
+
+func newLandlordWith(t *testing.T, prefixTenants bool) *landlord {
 	c := newCluster(t, "host")
-	c.config.PrefixTenants, c.config.SlowRequest = true, 1
+	c.config.PrefixTenants, c.config.SlowRequest = prefixTenants, 1
 	c.start()
 	l := &landlord{c, must(grpc.NewClient(c.config.Client,
 		grpc.WithTransportCredentials(insecure.NewCredentials())))}

@@ -19,7 +19,9 @@ func (c *cluster) createTenant() {
 	c.hidden = true
 	s := placement.Shard{
 		ID: c.tenant, Epoch: 1, Nodes: []kv.NodeID{2, 3, 4},
-		Tenant: &placement.Tenant{Name: c.name, QuotaBytes: kv.TenantQuotaDefault},
+		Tenant: &placement.Tenant{
+			Settings: placement.Settings{Name: c.name, QuotaBytes: kv.TenantQuotaDefault},
+		},
 	}
 	for i, node := range s.Nodes {
 		c.w.await(forever, c.Node(node).Serves)

@@ -148,11 +148,16 @@ func (a *API) waitDelete(ctx context.Context, key []byte, at kv.Revision) error 
 }
 
 // watchUntil passes the responses of a watch to handle until that returns done. It also
-// returns if the start revision was compacted.
+// returns if the start revision was compacted, or the keys pass to a tenant.
 func (a *API) watchUntil(
 	ctx context.Context, req kv.WatchRequest,
 	handle func(kv.WatchResponse) (done bool, err error),
-) error {
+) (err error) {
+	defer func() {
+		if errors.Is(err, kv.ErrRerouted) {
+			err = nil
+		}
+	}()
 	stream, err := a.store.Watch(ctx)
 	if err != nil {
 		return err

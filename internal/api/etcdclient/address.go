@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
@@ -50,7 +50,7 @@ func OptionsOf(a follow.Address) (o Options, err error) {
 		return o, kv.Invalid("follow: %v", err)
 	case len(o.Endpoints) == 0 || len(o.Endpoints) > endpointsMax:
 		return o, kv.Invalid("follow: %d endpoints; give 1 to %d", len(o.Endpoints), endpointsMax)
-	case a.Tenant != "" && auth.CheckTenantName(a.Tenant) != nil:
+	case a.Tenant != "" && tenancy.CheckName(a.Tenant) != nil:
 		return o, kv.Invalid("follow: %q is not the name of a tenant", a.Tenant)
 	case (a.Cert == "") != (a.Key == ""):
 		return o, kv.Invalid("follow: a certificate and its key go together")

@@ -16,13 +16,14 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // slowPromoter compares keys for longer than any timeout of the server.
 type slowPromoter struct{}
 
 func (slowPromoter) Promote(ctx context.Context, _ follow.Request) (follow.Result, error) {
-	follow.RealTime{}.Sleep(ctx, 2*time.Hour)
+	sched.RealTime{}.Sleep(ctx, 2*time.Hour)
 	return follow.Result{State: kv.Primary}, ctx.Err()
 }
 

@@ -39,7 +39,7 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	n := auth.NewTenant{
-		Name: j.Name, Users: j.Users, Adopt: j.Adopt,
+		Name: j.Name, Users: j.Users, Adopt: j.Adopt, Prefix: []byte(j.Prefix),
 		QuotaBytes: *cmp.Or(j.QuotaBytes, new(int64)), Share: *cmp.Or(j.Share, new(kv.Share)),
 	}
 	if n.Prepare, err = a.sourceSetter(j.Follow, (*follow.Store).Begin); err != nil {
@@ -51,6 +51,8 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 		return kv.Invalid("users, password and no_password exclude each other")
 	case j.Adopt && j.QuotaBytes != nil:
 		return kv.Invalid("an adopted shard keeps its quota; change that afterwards")
+	case j.Prefix != "":
+		created.User, err = "", checkClaim(&j)
 	case len(j.Users) > 0:
 		created.User = j.Users[0]
 	case j.Password != "":
@@ -66,13 +68,22 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return userProblem(err)
 	}
-	if created.Shard = t.Shard; t.FirstShard != 0 {
+	if created.Shard = t.Shard; t.Identity() != kv.TenantID(t.Shard) {
 		created.User, created.Password = "", ""
 	}
 	setRevision(w.Header(), a.lastSeen(r))
 	w.Header().Set("Location", tenantRoute+t.Name)
 	w.Header().Set("Cache-Control", "no-store")
 	return answerLine(w, r, http.StatusCreated, created)
+}
+
+// checkClaim checks a request with a prefix.
+func checkClaim(j *kvjson.TenantRequest) error {
+	if j.Adopt || j.Follow != nil || len(j.Users) > 0 || j.Password != "" || j.NoPassword {
+		return kv.Invalid("a prefix brings its keys and users, so it goes only with a quota and " +
+			"a share")
+	}
+	return nil
 }
 
 // listTenants handles GET /v1/tenants.
@@ -176,6 +187,8 @@ func (a *tenantAPI) describeTenants(ctx context.Context, own string) ([]kvjson.T
 		j := tenantJSON(byID[id], status.Nodes)
 		if j.State = kvjson.TenantDetached; slices.Contains(tables.Dropped, id) {
 			j.State = kvjson.TenantDeleting
+		} else if byID[id].Filling {
+			j.State = kvjson.TenantFilling
 		}
 		list = append(list, j)
 	}

@@ -52,7 +52,7 @@ func userProblem(err error) error {
 		{auth.ErrRoleNotFound, kvjson.RoleNotFound},
 		{auth.ErrRoleNotGranted, kvjson.RoleNotFound},
 		{auth.ErrPermissionNotGranted, kvjson.RoleNotFound},
-		{auth.ErrTenantExists, kvjson.TenantExists},
+		{kv.ErrTenantExists, kvjson.TenantExists},
 		{auth.ErrNotEnabled, kvjson.AuthRefused},
 		{auth.ErrVerifyOnly, kvjson.AuthRefused},
 		{auth.ErrRootUserMissing, kvjson.AuthRefused},

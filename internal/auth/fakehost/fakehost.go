@@ -9,69 +9,86 @@ import (
 	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
-// Host implements auth.Host. Each keeper that uses it counts as a node.
+// Host implements auth.Host. Each keeper that uses it counts as a node. It has no fences.
 type Host struct {
 	*kvfake.Store
 	hadAuth atomic.Bool
 
-	mu     sync.Mutex
-	shards []kv.TenantShard
-	// stores also has those of removed tenants.
-	stores  []*kvfake.Store
+	mu      sync.Mutex
+	shards  *placement.Map
+	stores  map[kv.ShardID]*kvfake.Store
 	answers map[string][]func([]byte) []byte
 }
 
-// AddTenant implements kv.TenantAdmin.
-func (h *Host) AddTenant(_ context.Context, name string, quotaBytes int64) (kv.ShardID, error) {
+var firstMap = &placement.Map{
+	System: placement.Shard{Epoch: 1, Nodes: []kv.NodeID{1}, Replicas: 1},
+	Shards: []placement.Shard{{ID: 1, Nodes: []kv.NodeID{1}}},
+	Nodes:  []placement.Node{{ID: 1, Name: "n1", Peer: "n1:1"}},
+}
+
+// ShardMap implements hosting.Node.
+func (h *Host) ShardMap() *placement.Map {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := kv.TenantShard{
-		ID: kv.FirstTenant + kv.ShardID(len(h.stores)), Name: name, Nodes: []kv.NodeID{1},
-		QuotaBytes: cmp.Or(quotaBytes, kv.TenantQuotaDefault),
-		State:      kv.TenantState{Shard: kv.ShardStatus{Leader: 1, Revision: 1}},
-	}
-	h.shards, h.stores = append(h.shards, s), append(h.stores, kvfake.New())
-	return s.ID, nil
+	return cmp.Or(h.shards, firstMap)
 }
 
-// with calls f with the index of a shard.
-func (h *Host) with(id kv.ShardID, f func(i int)) error {
+// ChangeMap implements hosting.Node.
+func (h *Host) ChangeMap(_ context.Context, c tenancy.Command) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	i := slices.IndexFunc(h.shards, func(s kv.TenantShard) bool { return s.ID == id })
-	if i < 0 {
-		return kv.ErrTenantNotFound
+	next, err := c(cmp.Or(h.shards, firstMap))
+	if err == nil {
+		h.shards = &next
 	}
-	f(i)
-	return nil
+	return err
 }
 
-// SetTenantQuota implements kv.TenantAdmin.
-func (h *Host) SetTenantQuota(_ context.Context, id kv.ShardID, quotaBytes int64) error {
-	return h.with(id, func(i int) { h.shards[i].QuotaBytes = quotaBytes })
+// Room implements hosting.Node.
+func (*Host) Room(context.Context) (tenancy.Room, error) {
+	answers := []kv.StatusAnswer{{Node: 1, Status: kv.Status{Node: 1, Ready: true}}}
+	return tenancy.Room{Reports: placement.NewReports(answers)}, nil
 }
 
-// RemoveTenant implements kv.TenantAdmin.
-func (h *Host) RemoveTenant(_ context.Context, id kv.ShardID) error {
-	return h.with(id, func(i int) { h.shards = slices.Delete(h.shards, i, i+1) })
-}
+// Fence implements hosting.Node.
+func (*Host) Fence(context.Context, kv.ShardID, wire.Fence) error { return nil }
+
+// Mode implements hosting.Node.
+func (*Host) Mode() (wire.Mode, uint64) { return wire.ModePrimary, 0 }
 
 // Tenant implements kv.TenantAdmin.
-func (h *Host) Tenant(_ context.Context, id kv.ShardID) (t kv.Tenant, err error) {
-	err = h.with(id, func(int) { t = h.stores[id-kv.FirstTenant] })
-	return t, err
+func (h *Host) Tenant(_ context.Context, id kv.ShardID) (kv.Tenant, error) {
+	if h.ShardMap().Shard(id) == nil {
+		return nil, kv.ErrTenantNotFound
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stores == nil {
+		h.stores = map[kv.ShardID]*kvfake.Store{kv.DefaultTenant: h.Store}
+	}
+	if h.stores[id] == nil {
+		h.stores[id] = kvfake.New()
+	}
+	return tenant{h.stores[id]}, nil
 }
 
 // TenantShards implements kv.TenantAdmin.
-func (h *Host) TenantShards(context.Context, bool) ([]kv.TenantShard, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.shards), nil
+func (h *Host) TenantShards(context.Context, bool) (list []kv.TenantShard, _ error) {
+	for _, s := range h.ShardMap().Tenants {
+		list = append(list, kv.TenantShard{
+			ID: s.ID, Name: s.Tenant.Name, Nodes: s.Nodes, QuotaBytes: s.Tenant.QuotaBytes,
+			State: kv.TenantState{Shard: kv.ShardStatus{Leader: 1, Revision: 1}},
+		})
+	}
+	return list, nil
 }
 
 // DescribeTenant implements auth.Host.

@@ -1,12 +1,12 @@
 // Package online has what a running node does with backups on request: it writes one, and it
 // restores or rewinds a tenant (decision 50). The HTTP API calls it, from any goroutine.
 //
-//	the tenant's past ──> backup ──> snapshot in etcd's format ──> new shard ──> record of users
+//	the tenant's past ──> backup ──> snapshot in etcd's format ──> new shard ──> catalog
 //
 // Invariants:
 //
 //  1. Nothing changes until the whole file is verified.
-//  2. The old shard is only read. It serves until one change of the record replaces it.
+//  2. The old shard is only read. It serves until package hosting fences and replaces it.
 //  3. The new shard is compacted above every revision of the old one.
 package online
 

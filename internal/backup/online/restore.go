@@ -16,7 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// bumpMin is far more than the writes that the old shard takes until it is replaced. It is far less
+// bumpMin is far more than the leases that expire in the old shard after its fence. It is far less
 // than the usual bump of a restored cluster, which has to exceed all since its backup.
 const bumpMin = 10_000_000
 
@@ -51,6 +51,9 @@ type restoreJob struct {
 	src  *Source
 	opts RestoreOptions
 	done kvjson.RestoredTenant
+	// store is the new shard, and filled the revision of the file in it.
+	store  kv.Store
+	filled kv.Revision
 }
 
 func (j *restoreJob) run(ctx context.Context) error {
@@ -62,7 +65,7 @@ func (j *restoreJob) run(ctx context.Context) error {
 	quota, err := j.quota(ctx)
 	n := auth.NewTenant{
 		Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Share: j.src.saved.Share,
-		Prepare: j.fill,
+		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Bump != 0,
 	}
 	if err == nil && j.done.Created && len(n.Users) == 0 {
 		j.done.User, j.done.Password = old.Name, rand.Text()
@@ -133,22 +136,23 @@ func (j *restoreJob) fill(ctx context.Context, shard kv.ShardID) error {
 	if err != nil {
 		return err
 	}
-	first, err := j.firstRevision(ctx)
-	if err != nil {
-		return err
-	}
+	j.store, j.filled = store, sum.Revision
 	j.done.Shard, j.done.Leases, j.done.Compacted = shard, sum.Leases, sum.Compacted
 	return backup.Persist(ctx, func() error {
-		if first > sum.Revision {
-			if err := bump(ctx, store, first); err != nil {
-				return err
-			}
-			j.done.Compacted = first
-		}
 		resp, err := store.Range(ctx, kv.RangeRequest{CountOnly: true})
 		j.done.Revision, j.done.Keys = resp.Revision, resp.Count
 		return err
 	})
+}
+
+// raiseRevision puts the new shard above the old one, which clients no longer write.
+func (j *restoreJob) raiseRevision(ctx context.Context, _ kv.ShardID) error {
+	first, err := j.firstRevision(ctx)
+	if err != nil || first <= j.filled {
+		return err
+	}
+	j.done.Revision, j.done.Compacted = first, first
+	return backup.Persist(ctx, func() error { return bump(ctx, j.store, first) })
 }
 
 // bump raises the revision, and compacts all below. It is idempotent.

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 	"github.com/miruvor/miruvor/internal/timeline"
@@ -50,7 +51,7 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 }
 
 func (s *Service) tenant(ctx context.Context, name string) (auth.Tenant, error) {
-	err := cmp.Or(s.cfg.Users.RequireRoot(ctx, "restore a tenant"), auth.CheckTenantName(name))
+	err := cmp.Or(s.cfg.Users.RequireRoot(ctx, "restore a tenant"), tenancy.CheckName(name))
 	if err != nil {
 		return auth.Tenant{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -102,18 +103,24 @@ existing user gets the tenant instead, and no longer reaches its earlier keys.`,
 		Example: `  miruvor tenant create shop --quota 4GiB
   miruvor tenant create kube1 --no-password    # for a certificate with CN=kube1
   miruvor tenant create blog --for ann
+  miruvor tenant create kube2 --prefix /kube2/    # divide a shared store
   miruvor tenant create old --follow 10.1.0.1:2379    # move an etcd in`,
 	}, 1)
 	flags := addTenantFlags(cmd)
 	cmd.Flags().BoolVar(&req.NoPassword, "no-password", false,
 		"the new user signs in with a client certificate")
 	cmd.Flags().BoolVar(&req.Adopt, "adopt", false, "take the detached shard of this name")
+	cmd.Flags().StringVar(&req.Prefix, "prefix", "",
+		"take the keys under this prefix from default, with their users")
 	cmd.MarkFlagsMutuallyExclusive("for", "no-password")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name, req.TenantChange = args[0], flags.change(cmd, kv.Share{})
 		var err error
 		if req.Follow, err = flags.follow.source(); err != nil {
 			return err
+		}
+		if req.Prefix != "" && !cmd.Flags().Changed("timeout") {
+			c.timeout = max(c.timeout, time.Hour) // the keys are copied first
 		}
 		create := func(ctx context.Context, to *httpclient.Client) (kvjson.CreatedTenant, error) {
 			return to.CreateTenant(ctx, req)

@@ -140,7 +140,7 @@ func (f flags) auth() {
 	f.add(&f.c.ClientCertSignIn, "client-cert-sign-in",
 		"authenticate a client as the user in its certificate's\ncommon name")
 	f.add(&f.c.BcryptCost, "bcrypt-cost", "cost of new password hashes; one more doubles the time")
-	f.add(&f.c.PrefixTenants, "prefix-tenants", "make a tenant of each new user's only prefix")
+	f.add(&f.c.PrefixTenants, "prefix-tenants", "make a tenant of each user's only prefix")
 	f.path(&f.c.AuditLog, "audit-log",
 		"file that gets a line for each call: who, what, and the\nresult; stderr is the log")
 	f.choice(&f.c.AuditCalls, "audit-calls", "all|changes",

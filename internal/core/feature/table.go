@@ -49,6 +49,7 @@ const (
 	LongKeys
 	TenantRoles
 	LostTenants
+	Catalog
 
 	count
 )
@@ -146,6 +147,10 @@ var table = [count]row{
 	TenantRoles: {
 		name: "roles in a tenant without a prefix", level: Level040, needs: Members,
 		refusal: "a tenant's user can have a role", barsDowngrade: true, format: 5,
+	},
+	Catalog: {
+		name: "the catalog of tenants", level: Level040, needs: Members,
+		refusal: "a tenant can be changed, restored or deleted", barsDowngrade: true, format: 5,
 	},
 	LostTenants: {
 		name: "lost tenants", level: Level040, needs: Members, barsDowngrade: true, format: 5,

@@ -44,6 +44,8 @@ type Descriptor struct {
 	// SplitsAfter is the index up to which no entry of the log splits the shard: it was recovered
 	// before it applied them.
 	SplitsAfter uint64 `json:"splits_after,omitempty"`
+	// Fence is the lowest version of the map whose requests the shard takes: see wire.Fence.
+	Fence uint64 `json:"fence,omitempty"`
 	Merges
 }
 

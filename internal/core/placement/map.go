@@ -49,6 +49,8 @@ type Shard struct {
 	Format int `json:",omitempty"`
 	// LastTenant is set for the system shard: the highest ID that a tenant has had.
 	LastTenant kv.ShardID `json:",omitempty"`
+	// Catalog is set for the system shard: the last version that package tenancy has made.
+	Catalog uint64 `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`
 }

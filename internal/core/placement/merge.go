@@ -81,6 +81,7 @@ func (d *Descriptor) Take(source *Descriptor) Descriptor {
 	next, merge := *d, *d.Merge
 	merge.Done, merge.NextReplica = true, d.NextReplica
 	next.End, next.Merge, next.Shared = source.End, &merge, true
+	next.Fence = max(d.Fence, source.Fence)
 	next.RangeEpoch++
 	return next
 }

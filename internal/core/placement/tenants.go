@@ -10,15 +10,73 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Tenant is what the map's entry of a tenant has beside that of any shard.
+// Tenant is what the map's entry of a tenant has beside that of any shard. Package tenancy changes
+// it.
 type Tenant struct {
-	Name       string
-	QuotaBytes int64
+	Settings
+	State TenantState `json:",omitempty"`
+	// Since is the version of the map from which on requests are routed as they are now.
+	Since uint64 `json:",omitempty"`
+	// Job identifies the job that is Filling, Switching or Releasing the shard.
+	Job uint64 `json:",omitempty"`
+	// Replaces is the shard that serves the tenant until that job is done, if any.
+	Replaces kv.ShardID `json:",omitempty"`
 	// Lost means that a recovery found no replica. The empty shard serves no client.
 	Lost bool `json:",omitempty"`
 	// Founders are the first replicas. A node creates the one that names its directory. The first
 	// leads the first term.
 	Founders []Replica `json:",omitempty"`
+}
+
+// Settings are what a tenant keeps when it gets another shard.
+type Settings struct {
+	ID         kv.TenantID `json:",omitempty"`
+	Name       string
+	QuotaBytes int64
+	// Prefix is empty if the tenant has a key space of its own.
+	Prefix []byte   `json:",omitempty"`
+	Share  kv.Share `json:",omitzero"`
+	// OwnsUser is true if the user of the same name was created with the tenant.
+	OwnsUser bool `json:",omitempty"`
+	// Claimed is the revision up to which the default tenant had the prefix, if it had keys there.
+	Claimed kv.Revision `json:",omitempty"`
+}
+
+// TenantState is the state of a tenant's shard. Package tenancy has the transitions.
+type TenantState string
+
+// The states.
+const (
+	// Detached shards are in no catalog: release 0.3.0, a restore or a recovery has left them.
+	Detached TenantState = ""
+	// Filling shards are written by a job. No client reaches them.
+	Filling TenantState = "filling"
+	// Switching is Filling while the requests for its keys wait.
+	Switching TenantState = "switching"
+	// Clearing is Serving while the default tenant still has its old copy of the keys.
+	Clearing TenantState = "clearing"
+	// Serving shards take their tenant's requests.
+	Serving TenantState = "serving"
+	// Releasing shards are removed if they prove to be empty. Their requests wait.
+	Releasing TenantState = "releasing"
+)
+
+// IsNew reports whether the shard is yet to serve.
+func (s TenantState) IsNew() bool { return s == Filling || s == Switching }
+
+// IsCurrent reports whether the shard has the keys of its tenant.
+func (s TenantState) IsCurrent() bool { return s != Detached && !s.IsNew() }
+
+// Recovered returns the entry for a map that may have missed the end of its job. A new shard may
+// have served since, so it is kept. The default tenant may have missed the deletion of its copy.
+func (t Tenant) Recovered() *Tenant {
+	if t.State.IsNew() {
+		t.Settings = Settings{Name: t.Name, QuotaBytes: t.QuotaBytes}
+		t.State, t.Job, t.Replaces = Detached, 0, 0
+	} else if t.Claimed != 0 {
+		t.State, t.Job = Clearing, 0
+	}
+	return &t
 }
 
 // TenantsMax bounds the tenants of a cluster, for the reason of ShardsMax.
@@ -43,7 +101,7 @@ func (m *Map) findTenant(id kv.ShardID) (index int, found bool) {
 	return i, i < len(m.Tenants) && m.Tenants[i].ID == id
 }
 
-// AddTenant returns the map with a new tenant, whose ID is System.LastTenant. Its replicas are on
+// AddTenant returns the map with a new shard, whose ID is System.LastTenant. Its replicas are on
 // nodes that run, have room, and are in directories, which has the incarnations of their replicas.
 func (m *Map) AddTenant(
 	name string, quotaBytes int64, r *Reports, directories map[kv.NodeID]kv.Incarnation,
@@ -53,8 +111,9 @@ func (m *Map) AddTenant(
 	}
 	next, _ := m.AdoptTenants(r)
 	next.System.LastTenant = max(next.System.LastTenant+1, kv.FirstTenant)
-	s := Shard{ID: next.System.LastTenant, Epoch: 1, Tenant: &Tenant{Name: name}}
-	if err := s.setQuota(quotaBytes); err != nil {
+	s := Shard{ID: next.System.LastTenant, Epoch: 1, Tenant: &Tenant{}}
+	s.Tenant.Name = name
+	if err := s.Tenant.SetQuota(quotaBytes); err != nil {
 		return Map{}, err
 	}
 	c, wanted := newChoice(&next, r), m.replicas(r)
@@ -87,23 +146,13 @@ func (m *Map) AddTenant(
 	return next, next.Validate()
 }
 
-// SetQuota returns the map in which a tenant has another quota.
-func (m *Map) SetQuota(tenant kv.ShardID, quotaBytes int64) (Map, error) {
-	i, found := m.findTenant(tenant)
-	if !found {
-		return Map{}, kv.ErrTenantNotFound
-	}
-	next := m.next()
-	return next, next.Tenants[i].setQuota(quotaBytes)
-}
-
-func (s *Shard) setQuota(bytes int64) error {
+// SetQuota sets the quota. 0 is the default.
+func (s *Settings) SetQuota(bytes int64) error {
 	if bytes < 0 || bytes > kv.TenantQuotaMax {
 		return kv.Invalid("quota: %d bytes; a tenant is one shard, and can have up to %d GiB",
 			bytes, kv.TenantQuotaMax>>30)
 	}
-	s.Tenant = new(*s.Tenant)
-	s.Tenant.QuotaBytes = cmp.Or(bytes, kv.TenantQuotaDefault)
+	s.QuotaBytes = cmp.Or(bytes, kv.TenantQuotaDefault)
 	return nil
 }
 

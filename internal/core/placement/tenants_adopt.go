@@ -10,9 +10,9 @@ import (
 
 // RecoveredTenant returns the entry for a tenant whose own was lost with the newest maps.
 func RecoveredTenant(id kv.ShardID, nodes []kv.NodeID) Shard {
-	return Shard{ID: id, Epoch: 1, Nodes: nodes, Tenant: &Tenant{
+	return Shard{ID: id, Epoch: 1, Nodes: nodes, Tenant: &Tenant{Settings: Settings{
 		Name: fmt.Sprintf("recovered-%d", uint32(id)), QuotaBytes: kv.TenantQuotaDefault,
-	}}
+	}}}
 }
 
 // AdoptTenants returns the next map, with the tenants that nodes have and m has never had. The

@@ -102,6 +102,8 @@ type planner struct {
 	// reported has the shards of which there is a replica.
 	reported              map[kv.ShardID]bool
 	lastShard, lastTenant kv.ShardID
+	// logged has each Report.Logged.
+	logged map[kv.NodeID]*placement.Map
 	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
 	epoch        uint64
 	firstReplica kv.ReplicaID
@@ -131,12 +133,14 @@ func newPlanner(reports []*Report, old *placement.Map) *planner {
 	p := &planner{
 		old: old, entries: old.ByID(), reported: map[kv.ShardID]bool{},
 		lastShard: old.NewShardID() - 1, lastTenant: old.System.LastTenant,
+		logged: map[kv.NodeID]*placement.Map{},
 	}
 	p.Reports, p.Splits = map[kv.NodeID]string{}, map[kv.ShardID][]placement.Split{}
 	for _, r := range reports {
 		p.Reports[r.Identity.Node] = sum(r)
 		p.Revision = max(p.Revision, r.Revision+RevisionsSkipped)
 		p.lastShard, p.lastTenant = max(p.lastShard, r.LastShard), max(p.lastTenant, r.LastTenant)
+		p.logged[r.Identity.Node] = r.Logged
 		for _, rep := range r.Replicas {
 			p.reported[rep.Shard] = true
 			p.epoch = max(p.epoch, rep.MemberEpoch+idsSkipped)

@@ -10,7 +10,7 @@ import (
 )
 
 // Report describes the data directory of a stopped node. It contains no user data except
-// shard boundaries and the names of tenants.
+// shard boundaries and the settings of tenants.
 type Report struct {
 	Identity member.Identity `json:"identity"`
 	// Map is the newest map that the node has stored. It always lists the nodes, but has no shards
@@ -23,6 +23,8 @@ type Report struct {
 	LastShard kv.ShardID `json:"last_shard"`
 	// LastTenant is the highest ID of a tenant in its engine, or in the system shard's log.
 	LastTenant kv.ShardID `json:"last_tenant,omitempty"`
+	// Logged is the last map with tenants in the system shard's log, unless that is applied.
+	Logged *placement.Map `json:"logged_map,omitempty"`
 	// Diverged means that the node has stopped because its history contradicts that of others.
 	Diverged bool `json:"diverged,omitempty"`
 }
@@ -50,7 +52,7 @@ func ReadReport(
 		if rep.Shard == kv.SystemShard {
 			mark, err := replica.LastOracleMark(e, logs[kv.SystemShard])
 			if err == nil {
-				r.LastTenant, err = replica.LastLoggedTenant(e, logs[kv.SystemShard])
+				r.Logged, r.LastTenant, err = replica.LoggedTenants(e, logs[kv.SystemShard])
 			}
 			if err != nil {
 				return r, err

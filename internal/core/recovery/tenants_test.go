@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
@@ -50,6 +51,30 @@ func TestEachTenantIsRecoveredByItself(t *testing.T) {
 	}
 	if !slices.Equal(got, want) || p.Map.HasRemoved(lost) || !p.Map.HasRemoved(missed+1) {
 		t.Errorf("got  %q\nwant %q\nlast tenant %v", got, want, p.Map.System.LastTenant)
+	}
+}
+
+// A claim counts if the system shard's log has its end. Otherwise its shard is kept.
+func TestClaimIsRecovered(t *testing.T) {
+	for logged, want := range map[bool]placement.TenantState{
+		false: placement.Detached, true: placement.Clearing,
+	} {
+		reports := reportsOf(t,
+			replicas{at(1, "-m", 5), at(2, "m-", 5), at(kv.FirstTenant, "-", 7)})
+		r, s := reports[0], placement.RecoveredTenant(kv.FirstTenant, []kv.NodeID{1, 2, 3})
+		s.Tenant.State, s.Tenant.Job, s.Tenant.Prefix = placement.Switching, 1, []byte("/a/")
+		r.Map.Tenants, r.Map.System.LastTenant = []placement.Shard{s}, s.ID
+		if next, _ := tenancy.Commit(s.ID, tenancy.Outcome{Claimed: 7})(&r.Map); logged {
+			next, _ = tenancy.Cleared(s.Tenant.ID)(&next)
+			r.Logged = &next
+		}
+		p, err := NewPlan(reports, []string{"n2", "n3"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Map.Shard(s.ID).Tenant; got.State != want || got.Job != 0 {
+			t.Errorf("%+v, want the state %q", got, want)
+		}
 	}
 }
 

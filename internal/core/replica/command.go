@@ -33,6 +33,7 @@ import (
 //	19 resolve   as 5, likewise
 //	20 follow    a change of the mode, or revisions of another cluster (follow.go)
 //	21 map       as 13, once the cluster has had a tenant
+//	22 fence     seq uvarint, the version of a map uvarint, splits uvarint (fence.go)
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -62,6 +63,7 @@ const (
 	kindResolveBatch = 19
 	kindFollow       = 20
 	kindTenantMap    = 21
+	kindFence        = 22
 )
 
 // effect is one transaction's writes, as the log holds it.

@@ -52,7 +52,7 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 		locks: new(locks), prepares: new(prepares), decisions: new(decisions),
 		recovery: new(recovery), clearings: new(clearings),
 		closing: new(Closing), feed: new(eventFeed),
-		leaseIndex: new(leaseIndex), following: new(following),
+		leaseIndex: new(leaseIndex), following: new(following), fence: new(fence),
 		outbox: new(outbox), compaction: new(Compaction), idling: new(Idling),
 		members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
 		mergeSource: new(MergeSource), mergeTarget: new(MergeTarget),
@@ -143,6 +143,9 @@ func (r *Replica) connectTwoPhase() {
 		group: g, locks: r.locks, prepares: r.prepares, reads: r.reads, revisions: r.revisions,
 		clearings: r.clearings, feed: r.feed,
 	}
+	*r.fence = fence{
+		entryWaits: entryWaits{group: g}, queue: r.queue, locks: r.locks, splits: r.splits,
+	}
 	*r.recovery = recovery{group: g, locks: r.locks, prepares: r.prepares, decisions: r.decisions}
 	*r.clearings = clearings{
 		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions,
@@ -162,7 +165,7 @@ func (r *Replica) inOrder() []component {
 	return []component{
 		derivedState{group: r.group},
 		r.following,
-		r.splits, r.mergeSource, r.mergeTarget,
+		r.splits, r.mergeSource, r.mergeTarget, r.fence,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
 		r.closing, r.feed, r.members,
@@ -194,6 +197,7 @@ func (r *Replica) byKind() []applier {
 		kindDecideBatch:  r.decisions.apply,
 		kindResolveBatch: r.decisions.applyResolve,
 		kindFollow:       r.following.apply,
+		kindFence:        r.fence.apply,
 		kindTenantMap:    r.clusterMap.apply,
 	}
 }

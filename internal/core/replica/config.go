@@ -194,6 +194,8 @@ type Config struct {
 type Origin struct {
 	Node kv.NodeID
 	ID   uint64
+	// MapVersion is that of the request.
+	MapVersion uint64
 	// Timer measures the request, unless it is nil.
 	Timer *stopwatch.Timer
 }

@@ -24,6 +24,7 @@
 //	Splits                           gives a part of the keys to a new shard
 //	MergeSource, MergeTarget         give all keys to the shard before, and take them
 //	following                        the mode, and revisions of another cluster
+//	fence                            refuses requests that an old map has routed
 //	Idling                           makes a shard without work cheap
 //	OracleMark, LeaseRecords, Alarms the system shard's state
 //	outbox                           records to save and messages to send for Raft

@@ -285,7 +285,7 @@ func (f *eventFeed) previousVersion(e *wire.ShardEvent) (*kv.KeyValue, error) {
 // shard.
 func (f *eventFeed) refuseOthers(out *Output) {
 	f.waiting = slices.DeleteFunc(f.waiting, func(p *eventPoll) bool {
-		if f.covers([]kv.Range{p.req.Keys}) {
+		if f.takes(p.origin, []kv.Range{p.req.Keys}) {
 			return false
 		}
 		f.answer(p.origin, &wire.Response{Code: wire.CodeWrongShard}, out)

@@ -344,7 +344,7 @@ func (m *Members) apply(b engine.Batch, e *raftpb.Entry) error {
 	}
 	m.raft.ApplyConfChange(&cc)
 	next.Split = m.state.desc.Split // which may have begun after the proposal
-	next.Merges = m.state.desc.Merges
+	next.Merges, next.Fence = m.state.desc.Merges, m.state.desc.Fence
 	if next.IsRemoved(m.id) {
 		if err := m.putRemoved(b); err != nil {
 			return err

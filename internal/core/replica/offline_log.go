@@ -198,21 +198,25 @@ func LastOracleMark(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
 	return last, err
 }
 
-// LastLoggedTenant returns the highest ID of a tenant in the maps that the system shard has not
-// applied, 0 for none.
-func LastLoggedTenant(e engine.Reader, g *raftlog.Group) (last kv.ShardID, err error) {
+// LoggedTenants reads the maps with tenants that the system shard has not applied. It returns the
+// last that would take effect, or nil, and the highest ID of a tenant in any.
+func LoggedTenants(
+	e engine.Reader, g *raftlog.Group,
+) (newest *placement.Map, last kv.ShardID, err error) {
 	st, err := loadState(e, kv.SystemShard)
 	if err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	err = eachUnapplied(g, &st, kindTenantMap, func(_ uint64, body []byte) error {
 		in := recordReader{rest: body}
 		in.number()
 		m, err := placement.DecodeMap(in.rest)
-		last = max(last, m.System.LastTenant)
+		if last = max(last, m.System.LastTenant); newest == nil || m.NewerThan(newest) {
+			newest = &m // of two with one version, the first counts
+		}
 		return err
 	})
-	return last, err
+	return newest, last, err
 }
 
 // entriesBytesMax bounds the entries that eachEntry reads at once.

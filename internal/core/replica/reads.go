@@ -367,7 +367,7 @@ func (s *reads) refuseAll(out *Output) {
 
 // refuseOthers refuses the unfinished reads of keys that now belong to another shard.
 func (s *reads) refuseOthers(out *Output) {
-	isOther := func(rd *read) bool { return rd.result == nil && !s.covers(rd.spans) }
+	isOther := func(rd *read) bool { return rd.result == nil && !s.takes(rd.origin, rd.spans) }
 	for _, rd := range s.remove(isOther) {
 		if rd.plan.OnFollower() {
 			s.refuse(rd.origin, out) // the leader may have got the keys back by a merge

@@ -44,6 +44,7 @@ type Replica struct {
 	compaction *Compaction
 	idling     *Idling
 	following  *following
+	fence      *fence
 
 	// Changes of the group's members and of its range.
 	members     *Members

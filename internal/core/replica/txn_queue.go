@@ -114,6 +114,10 @@ func (q *queue) submit(now wire.Instant, from Origin, req *kv.TxnRequest, out *O
 func (q *queue) enqueue(
 	now wire.Instant, from Origin, req *kv.TxnRequest, current kv.Revision, out *Output,
 ) {
+	if q.IsOutdated(from) { // it has waited since before the fence
+		q.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
+		return
+	}
 	if q.revisions.isFenced() {
 		q.fail(from, kv.ErrFenced, out)
 		return
@@ -315,7 +319,7 @@ func (q *queue) refuseOthers(out *Output) {
 	q.arrived = append(q.takeLong(), q.arrived...)
 	for _, list := range []*[]*pendingTxn{&q.arrived, &q.blocked} {
 		*list = slices.DeleteFunc(*list, func(it *pendingTxn) bool {
-			if q.covers(mvcc.Spans(it.req)) {
+			if q.takes(it.origin, mvcc.Spans(it.req)) {
 				return false
 			}
 			q.release(it)

@@ -43,6 +43,8 @@ func (p *prepares) lockOrWait(now wire.Instant, w *waiter, out *Output) {
 		p.queue.holdsAgainst(w.set) || p.locks.conflict(w.set, stays) ||
 		p.locks.blocksPast(&w.req.MultiRead)
 	switch {
+	case p.IsOutdated(w.origin):
+		p.answer(w.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
 	case len(p.locks.order) >= lockedTxnsMax:
 		p.fail(w.origin, kv.ErrTooManyRequests, out)
 	case blocked && !w.req.Wait:

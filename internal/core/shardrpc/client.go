@@ -122,6 +122,10 @@ func (c *Client) send(now wire.Instant, call *Call) {
 		req = *call.Policy.Probe
 	}
 	req.ID, req.Shard = call.id, call.Shard
+	if req.PollEvents != nil || req.Oracle != nil {
+		// So a node learns of no revision after a fence before it has that fence's map.
+		req.MapVersion = c.shards.Version()
+	}
 	c.cfg.Send(now, call.to, &req)
 }
 

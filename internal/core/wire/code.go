@@ -52,6 +52,7 @@ const (
 	// must be locked first, and then deleted in parts. Nothing happened.
 	CodeManyKeys
 	CodeFenced
+	CodeRerouted
 )
 
 var sentinels = map[Code]error{
@@ -76,6 +77,7 @@ var sentinels = map[Code]error{
 	CodeNoSpace:          kv.ErrNoSpace,
 	CodeBadTransferee:    kv.ErrBadTransferee,
 	CodeFenced:           kv.ErrFenced,
+	CodeRerouted:         kv.ErrRerouted,
 }
 
 // CodeOf returns the code of the kv error that err wraps. Any other error is
@@ -84,7 +86,7 @@ func CodeOf(err error) Code {
 	if err == nil {
 		return CodeOK
 	}
-	for code := CodeInvalid; code <= CodeFenced; code++ {
+	for code := CodeInvalid; code <= CodeRerouted; code++ {
 		if sentinel, ok := sentinels[code]; ok && errors.Is(err, sentinel) {
 			return code
 		}

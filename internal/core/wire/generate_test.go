@@ -51,7 +51,7 @@ func (g *generator) header() SnapshotHeader {
 // first such field.
 var unions = map[reflect.Type]int{
 	reflect.TypeFor[Message](): 0, reflect.TypeFor[kv.Op](): 0, reflect.TypeFor[kv.Result](): 0,
-	reflect.TypeFor[Request](): 2, reflect.TypeFor[Response](): 6,
+	reflect.TypeFor[Request](): 3, reflect.TypeFor[Response](): 6,
 }
 
 func (g *generator) union(v reflect.Value, depth int) {

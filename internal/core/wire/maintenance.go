@@ -15,6 +15,7 @@ type Maintenance struct {
 	Alarm   *Alarm
 	Record  *RecordRequest
 	Follow  *Follow
+	Fence   *Fence
 	// Status asks the node itself, not a shard.
 	Status *StatusRequest
 }

@@ -117,12 +117,15 @@ type Bundle struct {
 }
 
 // Request is for the leader of a shard, or with Serializable for any replica. Exactly
-// one of the fields after Shard is set.
+// one of the fields after MapVersion is set.
 type Request struct {
 	// ID is chosen by the sender, and is also in the Response. Its top 8 bits name the
 	// sender's worker.
 	ID    uint64
 	Shard kv.ShardID
+	// MapVersion is that of the map by which it was routed. With 0 it passes any Fence.
+	MapVersion uint64
+
 	Txn   *kv.TxnRequest
 	Range *RangeAt
 	// Oracle asks the system shard for revisions.

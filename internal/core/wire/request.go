@@ -29,6 +29,8 @@ const (
 	requestMerge      = 19<<2 | kindStruct
 	requestVersions   = 24<<2 | kindStruct
 	requestFollow     = 22<<2 | kindStruct
+	requestMapVersion = 29<<2 | kindUint
+	requestFence      = 30<<2 | kindStruct
 
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
@@ -46,6 +48,7 @@ const (
 func appendRequest(buf []byte, q *Request) []byte {
 	buf = appendUint(buf, requestID, q.ID)
 	buf = appendUint(buf, requestShard, uint64(q.Shard))
+	buf = appendUint(buf, requestMapVersion, q.MapVersion)
 	switch {
 	case q.Txn != nil:
 		buf = appendTxn(append(buf, requestTxn), q.Txn)
@@ -83,6 +86,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendCompact(append(buf, requestCompact), q.Compact)
 	case q.Follow != nil:
 		buf = appendFollow(append(buf, requestFollow), q.Follow)
+	case q.Fence != nil:
+		buf = appendFence(append(buf, requestFence), q.Fence)
 	case q.Alarm != nil:
 		buf = appendAlarmRequest(append(buf, requestAlarm), q.Alarm)
 	case q.Record != nil:
@@ -102,6 +107,8 @@ func (r *reader) request(out *Request) {
 			out.ID = r.uint()
 		case requestShard:
 			out.Shard = kv.ShardID(r.uintMax(math.MaxUint32))
+		case requestMapVersion:
+			out.MapVersion = r.uint()
 		case requestTxn:
 			out.Txn = r.txn()
 		case requestRange:
@@ -117,7 +124,7 @@ func (r *reader) request(out *Request) {
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepare != nil, out.Decide != nil, out.Resolve != nil,
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
-		out.Follow != nil, out.Sequence != nil,
+		out.Follow != nil, out.Sequence != nil, out.Fence != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
 		out.Merge != nil, out.Versions != nil))
 }
@@ -153,6 +160,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 		out.Compact = r.compact()
 	case requestFollow:
 		out.Follow = r.follow()
+	case requestFence:
+		out.Fence = r.fence()
 	case requestAlarm:
 		out.Alarm = r.alarmRequest()
 	case requestRecord:

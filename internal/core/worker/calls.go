@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -49,6 +50,8 @@ type calls struct {
 	tenant kv.ShardID
 	// view is the shard map as the tenant sees it.
 	view *placement.Map
+	// changes are those of the catalog that concern the tenant, by the same map.
+	changes tenancy.Changes
 }
 
 // allCalls has the unanswered requests of clients and of the worker itself. They send
@@ -79,7 +82,7 @@ type allCalls struct {
 // shards returns the tenant's current shard map.
 func (cs *calls) shards() *placement.Map {
 	if m := cs.rpc.Map(); cs.view == nil || m.NewerThan(cs.view) {
-		cs.view = m.Of(cs.tenant)
+		cs.view, cs.changes = m.Of(cs.tenant), tenancy.ChangesOf(m, cs.tenant)
 	}
 	return cs.view
 }
@@ -117,8 +120,8 @@ func (cs *calls) begin(now wire.Instant, c *call) {
 
 // route sends a call to its shards, for the first time or again.
 func (cs *calls) route(now wire.Instant, c *call) {
-	c.mapVersion = cs.shards().Version()
 	switch req := &c.req; {
+	case !cs.useMap(c):
 	case cs.tenant.IsTenant() && cs.rpc.Shard(cs.tenant) == nil: // tick ends it if it was removed
 		cs.rpc.RefreshMap(now)
 		cs.restart(c, now+retryMin)
@@ -134,6 +137,9 @@ func (cs *calls) route(now wire.Instant, c *call) {
 	case req.Follow != nil:
 		follow := wire.Request{Maintenance: wire.Maintenance{Follow: req.Follow}}
 		cs.askShard(now, c, FollowShard(cs.shards(), req.Follow), follow)
+	case req.Fence != nil:
+		fence := wire.Request{Maintenance: wire.Maintenance{Fence: req.Fence}}
+		cs.askShard(now, c, req.FenceShard, fence)
 	case req.Alarm != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Alarm: req.Alarm})
 	case req.Record != nil:

@@ -93,6 +93,8 @@ type Request struct {
 	ID uint64
 	// Tenant is the one that the request is about, in place of the cluster. Map has none.
 	Tenant kv.ShardID
+	// Routed is the version of the map that has chosen Tenant for a client: see kv.WithRoute.
+	Routed uint64
 	Txn    *kv.TxnRequest
 	Range  *kv.RangeRequest
 	// Versions asks the shard of its first key for a page.
@@ -108,6 +110,9 @@ type Request struct {
 	LeaseShard kv.ShardID
 	// Follow reads or sets the cluster's mode, or replays another cluster.
 	Follow *wire.Follow
+	// Fence goes to FenceShard.
+	Fence      *wire.Fence
+	FenceShard kv.ShardID
 	// Alarm lists the alarms of the cluster, or changes one.
 	Alarm *wire.Alarm
 	// Record reads or replaces a record of the cluster.

@@ -52,6 +52,9 @@ const triesMax = 100
 
 // startTry starts the first or another try.
 func (t *txnCoordinator) startTry(now wire.Instant) {
+	if !t.calls.useMap(t.call) {
+		return
+	}
 	if t.tries > 0 {
 		t.calls.coordinatedAgain++
 	}
@@ -60,7 +63,7 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 	}
 	t.tries++
 	t.noteSize(t.call.req.Txn.Size())
-	t.try, t.call.mapVersion = t.plan(), t.calls.shards().Version()
+	t.try = t.plan()
 	switch {
 	case t.try.NeedsRevision():
 		t.askRevision(0, func(now wire.Instant, base kv.Revision) {

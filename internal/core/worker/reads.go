@@ -53,12 +53,14 @@ func (cs *calls) read(now wire.Instant, c *call) {
 		cs.finish(c, Reply{Err: err})
 		return
 	}
+	if !cs.useMap(c) {
+		return
+	}
 	m := cs.shards()
 	if c.req.ReadPlan(m) == readplan.OracleOnly {
 		cs.finish(c, Reply{Range: &kv.RangeResponse{Revision: c.at}})
 		return
 	}
-	c.mapVersion = m.Version()
 	over := m.Overlapping(c.req.Range.Range)
 	if len(over) == 0 { // an empty range lies in any shard
 		over = []placement.Shard{*m.Locate(c.req.Range.Start)}

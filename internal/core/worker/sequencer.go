@@ -108,6 +108,7 @@ func (w *Worker) sequence(now wire.Instant, from replica.Origin, req *wire.Seque
 	}
 	deadline := now + wire.Instant(min(req.Timeout, w.cfg.Timing.RequestTimeout))
 	w.calls.begin(now, &call{
-		req: Request{Txn: &req.Txn, Deadline: deadline}, sequenced: true, then: answer,
+		req:       Request{Txn: &req.Txn, Deadline: deadline, Routed: from.MapVersion},
+		sequenced: true, then: answer,
 	})
 }

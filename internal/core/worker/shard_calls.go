@@ -26,7 +26,9 @@ type shardCall struct {
 func (cs *calls) askShard(
 	now wire.Instant, c *call, shard kv.ShardID, req wire.Request,
 ) *shardCall {
-	shard = cmp.Or(shard, cs.tenant)
+	if shard = cmp.Or(shard, cs.tenant); c.meetsFence(shard, &req) {
+		req.MapVersion = c.mapVersion
+	}
 	sc := &shardCall{
 		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(c, &req)},
 	}
@@ -79,6 +81,8 @@ func (cs *calls) shardAnswered(now wire.Instant, sc *shardCall, resp *wire.Respo
 	switch code := resp.Code; {
 	case sc.Request.Sequence != nil:
 		sc.call.coordinator.sequencerAnswered(now, resp)
+	case sc.Request.Fence != nil: // the caller knows which shards to ask after a split or a merge
+		cs.finish(sc.call, Reply{Err: resp.Err()})
 	case sc.Request.Resolve != nil:
 		cs.silentAnswered(now, sc, code)
 	case code == wire.CodeOK:

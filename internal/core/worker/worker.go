@@ -266,7 +266,7 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 // serve handles a request to a shard of this worker.
 func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request) {
 	r, ok := w.replicas.touch(req.Shard)
-	if ok {
+	if from.MapVersion = req.MapVersion; ok {
 		w.startTimer(&from, r, req)
 	}
 	anyMap := req.Map != nil && !req.Map.Once() && !req.Map.Linearizable
@@ -285,6 +285,8 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 		})
 	case req.Sequence != nil && r.Leading():
 		w.sequence(now, from, req.Sequence)
+	case req.Sequence == nil && r.IsOutdated(from):
+		w.respond(from, wire.Response{Code: wire.CodeWrongShard})
 	case w.controlOf(r).Serve(now, from, r, req):
 	default:
 		r.Submit(now, from, req, &w.out)

@@ -30,6 +30,8 @@ type TenantRequest struct {
 	// Password is generated if it is missing, unless the user signs in with a certificate.
 	Password   string `json:"password,omitempty"`
 	NoPassword bool   `json:"no_password,omitempty"`
+	// Prefix moves these keys out of the default tenant, with the users who may use no others.
+	Prefix string `json:"prefix,omitempty"`
 	// Adopt takes the detached shard of this name instead of a new one.
 	Adopt bool `json:"adopt,omitempty"`
 }
@@ -47,6 +49,7 @@ type CreatedTenant struct {
 const (
 	TenantServing     = "serving"
 	TenantUnavailable = "unavailable"
+	TenantFilling     = "filling"
 	TenantDetached    = "detached"
 	TenantDeleting    = "deleting"
 	TenantLost        = "lost"

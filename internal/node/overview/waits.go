@@ -23,7 +23,7 @@ func (t *View) assess(answers []Answer) *placement.Safety {
 		if t.IsOfTenant() {
 			m.System = placement.Shard{ID: s.ID, Nodes: s.Nodes}
 		} else if s.ID.IsTenant() {
-			tenant := &placement.Tenant{Name: s.Tenant}
+			tenant := &placement.Tenant{Settings: placement.Settings{Name: s.Tenant}}
 			m.Tenants = append(m.Tenants, placement.Shard{ID: s.ID, Nodes: s.Nodes, Tenant: tenant})
 		} else if s.ID != kv.SystemShard {
 			m.Shards = append(m.Shards, placement.Shard{ID: s.ID, Range: s.Keys(), Nodes: s.Nodes})

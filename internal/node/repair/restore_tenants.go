@@ -101,7 +101,9 @@ func (r *restorer) placeTenants() error {
 		leader := i % len(chosen)
 		m.Tenants = append(m.Tenants, placement.Shard{
 			ID: t.Shard, Epoch: 1, Nodes: slices.Concat(chosen[leader:], chosen[:leader]),
-			Tenant: &placement.Tenant{Name: t.Name, QuotaBytes: t.QuotaBytes, Lost: t.lost},
+			Tenant: &placement.Tenant{
+				Settings: placement.Settings{Name: t.Name, QuotaBytes: t.QuotaBytes}, Lost: t.lost,
+			},
 		})
 		// The first version is the one that nodes derive from their settings.
 		m.System.Epoch, m.System.LastTenant = 2, t.Shard

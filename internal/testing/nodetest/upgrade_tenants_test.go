@@ -11,7 +11,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-const rootPassword = "secret"
+const (
+	rootPassword = "secret"
+	asRoot       = "--user=root:" + rootPassword
+)
 
 // TestUpgradeWithTenantsAndFollower upgrades a cluster with tenants, and a cluster that follows one
 // of them. After each restart every tenant takes a write, and the follower gets its own. In the end
@@ -33,12 +36,19 @@ func TestUpgradeWithTenantsAndFollower(t *testing.T) {
 	u.writeAndCompare()
 
 	for i := range 3 {
-		u.restartAs(i, "")
 		u.addTenant(fmt.Sprint("new", i))
+		u.restartAs(i, "")
 	}
 	// The map has recorded the new feature level by now, which must not bar the way back.
 	u.restartAs(0, old)
 	u.restartAs(0, "")
+
+	await(t, "the import into the catalog", func(context.Context) error {
+		_, err := u.primary.command("tenant", "set", "shop", "--quota=1GiB", asRoot)
+		return err
+	})
+	u.addTenant("last")
+	u.restartAs(1, "")
 
 	u.follower.mustCommand("promote")
 	u.put(u.follower, "", "promoted")
@@ -56,7 +66,6 @@ type tenantUpgrade struct {
 
 // addTenant adds a tenant whose name is also that of its user, and the password.
 func (u *tenantUpgrade) addTenant(name string) {
-	const asRoot = "--user=root:" + rootPassword
 	u.primary.mustCommand("user", "add", name+":"+name, asRoot)
 	u.primary.mustCommand("tenant", "create", name, "--for", name, asRoot)
 	u.written[name] = 0

@@ -16,7 +16,9 @@ import (
 func (st *cluster) addTenant() *node {
 	st.Wait(2 * time.Second) // the nodes tell each other that they can have tenants
 	s := placement.Shard{
-		ID: kv.FirstTenant, Epoch: 1, Tenant: &placement.Tenant{QuotaBytes: kv.TenantQuotaDefault},
+		ID: kv.FirstTenant, Epoch: 1, Tenant: &placement.Tenant{
+			Settings: placement.Settings{QuotaBytes: kv.TenantQuotaDefault},
+		},
 	}
 	for _, h := range st.nodes {
 		s.Nodes = append(s.Nodes, h.ID)

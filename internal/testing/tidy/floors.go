@@ -21,7 +21,7 @@ var floors = map[string]int{
 	"internal/server/etcdlog":    0,  // etcd's log formats and outputs
 	"internal/server/discovery":  1,  // finds the members of a new cluster
 	"internal/server/etcdflags":  2,  // etcd's flags as settings of ours
-	"internal/testing/mutant":    10, // deliberate bugs that prove the tests
+	"internal/testing/mutant":    12, // deliberate bugs that prove the tests
 	"internal/testing/suite":     0,  // quick and long tests
 	"internal/testing/tidy":      0,  // these rules
 	"internal/kvfake":            1,  // kv.Store in memory, for tests
@@ -56,32 +56,35 @@ var floors = map[string]int{
 	"internal/core/txn":          4,  // coordinator of transactions over shards
 	"internal/core/watch":        4,  // merger and hub of watches
 	"internal/core/worker":       5,  // the replicas of one thread
-	"internal/node/datadir":      5,  // the data directory
-	"internal/node/takeover":     8,  // a start on etcd's data
-	"internal/node/repair":       6,  // what is done to a stopped node
-	"internal/node":              7,  // one process
-	"internal/api/httpapi":       8,  // HTTP over kv.Store
-	"internal/api/etcdapi":       8,  // etcd's gRPC services over kv.Store
-	"internal/auth":              3,  // users and roles, and what they may do
-	"internal/backup":            4,  // the file of a backup
+	"internal/node/datadir":      7,  // the data directory
+	"internal/node/takeover":     10, // a start on etcd's data
+	"internal/node/repair":       8,  // what is done to a stopped node
+	"internal/node":              9,  // one process
+	"internal/api/httpapi":       10, // HTTP over kv.Store
+	"internal/api/etcdapi":       10, // etcd's gRPC services over kv.Store
+	"internal/sched":             0,  // time and concurrency that can be simulated
+	"internal/core/tenancy":      3,  // the catalog of tenants
+	"internal/hosting":           4,  // the jobs that change tenants
+	"internal/auth":              5,  // users and roles, and what they may do
+	"internal/backup":            6,  // the file of a backup
 	"internal/backup/encryption": 0,  // backups in age's format
-	"internal/backup/archive":    5,  // where backups are kept, and when they are made
+	"internal/backup/archive":    7,  // where backups are kept, and when they are made
 	"internal/api/dashboard":     0,  // a page for browsers
-	"internal/backup/etcddir":    6,  // the data directory of etcd
-	"internal/backup/etcdfile":   5,  // the file of a snapshot of etcd
+	"internal/backup/etcddir":    8,  // the data directory of etcd
+	"internal/backup/etcdfile":   7,  // the file of a snapshot of etcd
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory
-	"internal/api/gateway":       9,  // etcd's JSON over its gRPC services
-	"internal/api/survey":        9,  // the status of all nodes, by HTTP
-	"internal/server/config":     9,  // the settings of a server
-	"internal/server/process":    8,  // process-wide state: GC, threads, umask, systemd
-	"internal/server":            10, // assembles a node, its listeners and its APIs
-	"embed":                      11, // a server inside a Go program
-	"internal/cli/term":          8,  // input, output and exit codes of commands
-	"internal/cli/settings":      11, // reads a node's flags, variables and YAML file
-	"internal/cli/offline":       12, // commands that work on files
-	"internal/cli/ctl":           13, // commands that call a cluster
-	"internal/cli":               14, // the root command, start, etcd and demo
+	"internal/api/gateway":       11, // etcd's JSON over its gRPC services
+	"internal/api/survey":        11, // the status of all nodes, by HTTP
+	"internal/server/config":     11, // the settings of a server
+	"internal/server/process":    10, // process-wide state: GC, threads, umask, systemd
+	"internal/server":            12, // assembles a node, its listeners and its APIs
+	"embed":                      13, // a server inside a Go program
+	"internal/cli/term":          10, // input, output and exit codes of commands
+	"internal/cli/settings":      13, // reads a node's flags, variables and YAML file
+	"internal/cli/offline":       14, // commands that work on files
+	"internal/cli/ctl":           15, // commands that call a cluster
+	"internal/cli":               16, // the root command, start, etcd and demo
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
@@ -90,27 +93,27 @@ var floors = map[string]int{
 	"internal/net/certs":         0,  // certificates, and TLS by them
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
-	"internal/follow":            6,  // following another cluster, and promotion
-	"internal/api/etcdclient":    7,  // the client of a cluster that is followed
-	"internal/api/httpclient":    7,  // kv.Store over HTTP
+	"internal/follow":            8,  // following another cluster, and promotion
+	"internal/api/etcdclient":    9,  // the client of a cluster that is followed
+	"internal/api/httpclient":    9,  // kv.Store over HTTP
 	"internal/timeline":          1,  // when revisions were written
-	"internal/inspect":           7,  // du, history and undo
-	"internal/cli/bulk":          6,  // puts and deletes of many keys, in batches
-	"internal/backup/online":     7,  // backups and restores by a running node
-	"internal/backup/tempfile":   6,  // temporary files, and their removal after a crash
-	"internal/cli/etcdimport":    9,  // keys of an etcd into a kv.Store
-	"internal/cli/bench":         8,  // load over HTTP
-	"internal/testing/nodetest":  15, // clusters of real processes, killed under load
-	"internal/testing/costtest":  15, // allocations and messages of a request
-	"internal/testing/etcdtest":  15, // etcd's recorded answers, compared with ours
+	"internal/inspect":           9,  // du, history and undo
+	"internal/cli/bulk":          8,  // puts and deletes of many keys, in batches
+	"internal/backup/online":     9,  // backups and restores by a running node
+	"internal/backup/tempfile":   8,  // temporary files, and their removal after a crash
+	"internal/cli/etcdimport":    11, // keys of an etcd into a kv.Store
+	"internal/cli/bench":         10, // load over HTTP
+	"internal/testing/nodetest":  17, // clusters of real processes, killed under load
+	"internal/testing/costtest":  17, // allocations and messages of a request
+	"internal/testing/etcdtest":  17, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
 	"internal/testing/trips":     0,  // the requests whose round trips are counted
 	"internal/testing/plot":      0,  // pictures of what happened over time
 	"internal/testing/netlab":    0,  // hosts in network namespaces, and a network with faults
-	"internal/testing/scenarios": 16, // schedules on simulated clusters; bugs of other systems
-	"sim":                        15, // whole clusters in virtual time
-	"nemesis":                    15, // clusters of real processes under a schedule of faults
-	".":                          15, // main
+	"internal/testing/scenarios": 18, // schedules on simulated clusters; bugs of other systems
+	"sim":                        17, // whole clusters in virtual time
+	"nemesis":                    17, // clusters of real processes under a schedule of faults
+	".":                          17, // main
 }
 
 // importsGoDown: a package imports only rooms on strictly lower floors, and of

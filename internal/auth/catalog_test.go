@@ -1,0 +1,103 @@
+package auth_test
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// addListed adds a tenant and a user of its name, as release 0.3.0 stores them.
+func (h *hostCluster) addListed(t auth.Tenant) kv.ShardID {
+	t.Shard = h.addDetached(t.Name)
+	tables, version := h.record()
+	tables.Tenants = append(tables.Tenants, t)
+	tables.Users = append(tables.Users, auth.User{Name: t.Name, Tenant: t.Name})
+	data, _ := json.Marshal(tables)
+	_, err := h.host.ReplaceRecord(h.t.Context(), kv.RecordAuth, version, data)
+	h.is(err, nil)
+	return t.Shard
+}
+
+func (h *hostCluster) record() (auth.Tables, uint64) {
+	r, _ := h.host.LocalRecord(kv.RecordAuth)
+	tables, err := auth.ParseTables(r)
+	h.is(err, nil)
+	return tables, r.Version
+}
+
+func TestListedTenantsAreImportedByTheFirstChange(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.addListed(auth.Tenant{Name: "shop"})
+		h.is(h.put("shop", "a"), nil)
+		h.change(auth.AddUser("bob", nil))
+		<-time.After(time.Minute)
+		if tables, _ := h.record(); len(tables.Tenants) != 1 || h.host.ShardMap().Format() != 4 {
+			h.t.Fatalf("0.3.0 can't read %+v", tables)
+		}
+		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
+		if tables, _ := h.record(); len(tables.Tenants) != 0 || h.count("shop", "") != 1 {
+			h.t.Fatalf("after the import: %+v", tables)
+		}
+		h.expectTenants(2)
+	})
+}
+
+func TestListedTenantWithoutUsersStaysUntilItIsEmpty(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.addListed(auth.Tenant{Name: "t", Prefix: []byte("/t/")})
+		h.is(h.put("t", "/t/1"), kv.ErrPermissionDenied)
+		h.is(h.put("root", "/t/1"), nil)
+		if h.change(auth.DeleteUser("t")); h.host.ShardMap().Format() != 4 {
+			h.t.Error("the downgrade is barred")
+		}
+		all := kv.DeleteRequest{Range: kv.PrefixRange([]byte("/t/"))}
+		_, err := kv.Delete(h.by("root"), h.there, all)
+		h.is(err, nil)
+		h.expectTenants(0)
+	})
+}
+
+func TestHandoversOf030End(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.is(h.put("root", "/t/1"), nil)
+		h.addListed(auth.Tenant{Name: "s", Handover: tenancy.Handover{ID: "1", Restore: true}})
+		h.addListed(auth.Tenant{
+			Name: "t", Prefix: []byte("/t/"), Handover: tenancy.Handover{ID: "2"},
+		})
+		<-time.After(time.Minute)
+		h.is(h.put("s", "a"), nil)
+		if h.expectTenants(1); h.count("root", "/t/") != 1 {
+			h.t.Error("a key is hidden")
+		}
+	})
+}
+
+// A recovery may keep users from before their tenant was deleted, and its name given to another.
+func TestUserReachesNoLaterTenantOfTheName(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		old, err := h.here.CreateTenant(h.by("root"), auth.NewTenant{Name: "t"})
+		h.is(err, nil)
+		before, _ := h.host.LocalRecord(kv.RecordAuth)
+		h.is(h.host.ChangeMap(h.t.Context(), tenancy.Delete(old.Identity())), nil)
+		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"alice"}}), nil)
+		_, version := h.record()
+		_, err = h.host.ReplaceRecord(h.t.Context(), kv.RecordAuth, version, before.Data)
+		h.is(err, nil)
+		h.is(h.put("t", "a"), kv.ErrPermissionDenied)
+	})
+}
+
+func TestClaimsAtAPointInTime(t *testing.T) {
+	claims := []auth.Tenant{{Name: "a", Claimed: 5}}
+	later := auth.Tables{Tenants: claims, Users: []auth.User{{Name: "u", Tenant: "a"}}}
+	if got := later.WithClaimsBefore(5, claims); len(got.Tenants) > 0 || got.Users[0].Tenant != "" {
+		t.Errorf("before the claim: %+v", got)
+	}
+	if got := (auth.Tables{}).WithClaimsBefore(6, claims); len(got.Tenants) != 1 {
+		t.Errorf("after the claim: %+v", got)
+	}
+}

@@ -1,0 +1,23 @@
+// Package tenancy is the catalog of tenants, and the state machine of their lives.
+//
+// The catalog is the tenants' entries in the shard map. A Command turns one map into the next, and
+// Step says what the system shard's leader has to do. Package hosting runs both. A Catalog routes
+// requests, and Changes tell a worker that a route is out of date.
+//
+//	           ┌──────────────Commit: a new tenant──────────────┐
+//	           │                                                v
+//	Begin ─> filling ─Switch─> switching ─Commit─> clearing ─> serving <──> releasing ─> removed
+//	           └───Abandon: removed───┘                         ^
+//	                                         detached ──────────┘ Adopt, Import
+//
+// Invariants:
+//
+//  1. A tenant has one current shard. Names and IDs are unique, and prefixes don't overlap.
+//  2. A job writes only its own new shard, and no client reaches that before Commit. So a job can
+//     be abandoned at any time, by anybody, and nothing has to be undone.
+//  3. Keys change their shard only after a map has paused their requests, and the old shards have
+//     fenced all earlier maps.
+//  4. A prefix returns to the default tenant only after that has deleted its old copy.
+//
+// Source: decision 54 (docs/decisions).
+package tenancy
