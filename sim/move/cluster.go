@@ -38,35 +38,41 @@ type cluster struct {
 	hidden bool
 	// saves counts the calls of follow.Config.Save.
 	saves int
+	// started, unless it is nil, is called with each new process.
+	started func(*process)
 }
 
 // found starts a new cluster.
 func (w *world) found(name string, shards int, source *cluster) *cluster {
 	c := &cluster{w: w, name: name, id: kv.ClusterID(w.Random()), source: source}
-	o := sim.Options{
-		Layout: placement.Layout{Nodes: []kv.NodeID{1, 2, 3}, Shards: shards, Replicas: 3},
-		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
+	layout := placement.Layout{Nodes: []kv.NodeID{1, 2, 3}, Shards: shards, Replicas: 3}
+	if shards == 1 && w.oneIn(2) {
+		c.tenant, layout.Nodes = kv.FirstTenant, append(layout.Nodes, 4)
+	}
+	for _, key := range drive.Splits(shards) {
+		layout.SplitAt = append(layout.SplitAt, []byte(key))
+	}
+	if c.build(layout); c.tenant.IsTenant() {
+		c.createTenant()
+	}
+	return c
+}
+
+// build creates the nodes, and starts them.
+func (c *cluster) build(layout placement.Layout) {
+	w, o := c.w, sim.Options{
+		Layout: layout, Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
 		Replied: func(n *sim.Node, r *worker.Reply) { *c.processes[n.ID-1].replies[r.ID-1] = *r },
 		Stopped: func(n *sim.Node) { c.processes[n.ID-1].dead = true },
 		Heard:   func(n *sim.Node, m worker.TenantMode) { c.processes[n.ID-1].hear(m) },
-	}
-	if shards == 1 && w.oneIn(2) {
-		c.tenant, o.Layout.Nodes = kv.FirstTenant, append(o.Layout.Nodes, 4)
-	}
-	for _, key := range drive.Splits(shards) {
-		o.Layout.SplitAt = append(o.Layout.SplitAt, []byte(key))
 	}
 	o.Bounds.LogKeepEntries = pick(w.rng, []uint64{3, 1000})
 	c.Cluster, c.processes = sim.NewCluster(o), make([]*process, len(o.Layout.Nodes))
 	latency := w.upTo(3 * tick).Truncate(tick)
 	c.Delay = func(_, _ kv.NodeID) time.Duration { return latency }
 	w.clusters = append(w.clusters, c)
-	w.sayf("%s is founded with %d shards", name, shards)
+	w.sayf("%s is founded with %d shards", c.name, layout.Shards)
 	c.startAll()
-	if c.tenant.IsTenant() {
-		c.createTenant()
-	}
-	return c
 }
 
 // startAll starts the nodes that are down.
@@ -79,7 +85,7 @@ func (c *cluster) startAll() {
 }
 
 func (c *cluster) start(n *sim.Node) {
-	w, p := c.w, &process{w: c.w, cluster: c, node: n}
+	w, p := c.w, &process{w: c.w, cluster: c, node: n, life: new(life), tenant: c.tenant}
 	cfg := follow.Config{
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
 		Log:  slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
@@ -103,6 +109,9 @@ func (c *cluster) start(n *sim.Node) {
 	c.processes[n.ID-1] = p
 	n.Start()
 	w.spawn(p, p.maintain)
+	if c.started != nil {
+		c.started(p)
+	}
 }
 
 // advance lets a tick pass, and takes note of a new mode.

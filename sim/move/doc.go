@@ -19,5 +19,7 @@
 //  5. No watch goes on across a forced promotion.
 //  6. Nothing runs for a tenant once it is promoted.
 //
+// RunHosting moves keys between the tenants of one cluster instead, by the real hosting.Manager.
+//
 // It has no users, no gRPC, and no clocks that drift.
 package move

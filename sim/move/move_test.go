@@ -18,22 +18,36 @@ var (
 	untilFlag = flag.String("until", "", "stop at the first failure that matches this pattern")
 )
 
-func run(t *testing.T, seed uint64) Result {
+func run(t *testing.T, simulation func(uint64) Result, seed uint64) Result {
 	cryptotest.SetGlobalRandom(t, seed)
-	return Run(seed)
+	return simulation(seed)
 }
 
 func TestSeeds(t *testing.T) {
+	wanted := []string{"etcd", "tenant", "keys saved", "switch back", "split"}
+	for _, p := range slices.Concat(setbacks, promotions) {
+		wanted = append(wanted, p.name)
+	}
+	runSeeds(t, Run, wanted...)
+}
+
+func TestHosting(t *testing.T) {
+	runSeeds(t, RunHosting,
+		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted")
+}
+
+// runSeeds runs seeds, of which some have to reach what is wanted.
+func runSeeds(t *testing.T, simulation func(uint64) Result, wanted ...string) {
 	const many = 60
 	seeds, reached := cmp.Or(*seedsFlag, suite.Size[uint64](12, many)), map[string]int{}
 	for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
-		r := run(t, seed)
+		r := run(t, simulation, seed)
 		if seeds == 1 {
 			t.Log("\n" + strings.Join(r.Story, "\n"))
 		}
 		if r.Err != nil {
-			t.Errorf("%v\nreplay it with: go test ./sim/move -run Seeds -seeds 1 -first %d",
-				r.Err, seed)
+			t.Errorf("%v\nreplay it with: go test ./sim/move -run %s -seeds 1 -first %d",
+				r.Err, t.Name(), seed)
 			if regexp.MustCompile(*untilFlag).MatchString(r.Err.Error()) {
 				return
 			}
@@ -43,10 +57,6 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	t.Log(reached)
-	wanted := []string{"etcd", "tenant", "keys saved", "switch back", "split"}
-	for _, p := range slices.Concat(setbacks, promotions) {
-		wanted = append(wanted, p.name)
-	}
 	for _, name := range wanted {
 		if reached[name] == 0 && seeds >= many {
 			t.Errorf("no seed reaches %q", name)
@@ -55,7 +65,9 @@ func TestSeeds(t *testing.T) {
 }
 
 func TestSeedReplays(t *testing.T) {
-	if first, second := run(t, 1), run(t, 1); !slices.Equal(first.Story, second.Story) {
-		t.Errorf("two stories:\n%q\n%q", first.Story, second.Story)
+	for _, s := range []func(uint64) Result{Run, RunHosting} {
+		if first, second := run(t, s, 1), run(t, s, 1); !slices.Equal(first.Story, second.Story) {
+			t.Errorf("two stories:\n%q\n%q", first.Story, second.Story)
+		}
 	}
 }

@@ -16,7 +16,10 @@ import (
 // mutationVariable names the bug that is switched on, in a program that has them all.
 const mutationVariable = "MOVE_MUTATION"
 
-const impossible = "the history is impossible"
+const (
+	impossible = "the history is impossible"
+	lost       = "stale or lost|has forked|hides|a watch of|is in . lists"
+)
 
 // mutations are deliberate bugs, with a pattern of the failure that each must cause. BUG stands for
 // the condition that it is switched on.
@@ -57,10 +60,29 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"leases-are-not-mirrored", "follow/leases.go", "s.leases[id]; !known {",
 		"s.leases[id]; !known && !BUG {", "the end of all leases",
 	},
+	{
+		"hosting-no-fence", "core/replica/fence.go", "from.MapVersion != 0 &&",
+		"!BUG && from.MapVersion != 0 &&", lost,
+	},
+	{
+		"hosting-fence-does-not-wait", "core/replica/fence.go", "&& f.isDrained() {",
+		"&& (BUG || f.isDrained()) {", lost,
+	},
+	{
+		"hosting-old-route-is-kept", "core/worker/reroute.go", "case len(cs.changes) == 0:",
+		"case BUG || len(cs.changes) == 0:", lost,
+	},
+	{
+		"hosting-last-leases-are-missed", "hosting/claim.go", "if c.versions.bytes == 0 {",
+		"if c.versions.bytes == 0 || BUG && c.leases.known != nil {", "lease",
+	},
 }
 
-// huntFrom has the first seeds for bugs that only one seed in some hundred finds.
-var huntFrom = map[string]int{"oracle-ignores-fence": 272}
+// huntFrom has the first seeds for bugs that few seeds find.
+var huntFrom = map[string]int{
+	"oracle-ignores-fence": 272, "hosting-fence-does-not-wait": 14,
+	"hosting-last-leases-are-missed": 14,
+}
 
 // patches returns all bugs.
 func patches() (list []mutant.Patch) {
@@ -92,7 +114,11 @@ func TestMutationsAreFound(t *testing.T) {
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			hunt := exec.CommandContext(t.Context(), binary, "-test.run=Seeds", "-seeds=800",
+			test := "Seeds"
+			if strings.HasPrefix(m.name, "hosting") {
+				test = "Hosting"
+			}
+			hunt := exec.CommandContext(t.Context(), binary, "-test.run="+test, "-seeds=800",
 				fmt.Sprint("-first=", max(1, huntFrom[m.name])), "-until="+m.want)
 			hunt.Env = append(os.Environ(), mutationVariable+"="+m.name)
 			out, _ := hunt.Output()

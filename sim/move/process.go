@@ -14,20 +14,28 @@ import (
 	"github.com/miruvor/miruvor/sim"
 )
 
-// process is one life of a node. It stands for package node.
+// process is one life of a node, as one of its tenants sees it. It stands for package node.
 type process struct {
 	// Node is nil. It has the methods that no run calls.
 	follow.Node
-	w            *world
-	cluster      *cluster
-	node         *sim.Node
-	store        *follow.Store
-	dead, paused bool
+	w       *world
+	cluster *cluster
+	node    *sim.Node
+	store   *follow.Store
+	*life
+	tenant kv.ShardID
+	// routed is worker.Request.Routed.
+	routed uint64
 	// heard is the mode of the cluster's tenant, and loops counts the runs of its store.
 	heard worker.TenantMode
 	loops int
 	// copies is follow.Config.Copies.
 	copies chan struct{}
+}
+
+// life is what the tenants of a process share.
+type life struct {
+	dead, paused bool
 	// replies has a place for each request's reply, from ID 1 on.
 	replies []*worker.Reply
 }
@@ -65,7 +73,7 @@ func (p *process) do(req worker.Request) *worker.Reply {
 	p.replies = append(p.replies, r)
 	req.ID, req.Deadline = uint64(len(p.replies)), p.node.Now()+wire.Instant(requestTimeout)
 	if req.Map == nil {
-		req.Tenant = p.cluster.tenant
+		req.Tenant, req.Routed = p.tenant, p.routed
 	}
 	p.node.Submit(req)
 	if !p.w.await(recoveryMax, func() bool { return r.ID != 0 }) {
@@ -82,7 +90,7 @@ func orZero[T any](p *T) (value T) {
 }
 
 func (p *process) Mode() (wire.Mode, uint64) {
-	if p.cluster.tenant.IsTenant() {
+	if p.tenant.IsTenant() {
 		return p.heard.Mode, p.heard.Epoch
 	}
 	return p.node.System().Mode, p.node.System().ModeEpoch
@@ -94,7 +102,7 @@ func (p *process) Standing() kv.Standing {
 
 func (p *process) Follow(_ context.Context, req wire.Follow) (wire.Followed, error) {
 	r := p.do(worker.Request{Follow: &req})
-	if f := r.Followed; f != nil && p.cluster.tenant.IsTenant() {
+	if f := r.Followed; f != nil && p.tenant.IsTenant() {
 		p.hear(worker.TenantMode{Mode: f.Mode, Epoch: f.Epoch, Leader: p.heard.Leader})
 	}
 	return orZero(r.Followed), r.Err

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/sim"
 )
 
-// scheduler runs tasks one at a time, in virtual time. It implements follow.Runtime.
+// scheduler runs tasks one at a time, in virtual time. It implements sched.Runtime.
 type scheduler struct {
 	now     time.Duration
 	rng     *rand.Rand

@@ -110,7 +110,7 @@ func (p *process) runLoops(run func(context.Context)) {
 	})
 }
 
-func (p *process) Shard() kv.ShardID { return p.cluster.tenant }
+func (p *process) Shard() kv.ShardID { return p.tenant }
 func (p *process) Leader() kv.NodeID { return p.heard.Leader }
 
 func (p *process) Status(context.Context) (kv.Status, error) { return kv.Status{}, nil }

@@ -42,10 +42,12 @@ const tick = 2 * time.Millisecond
 
 // Run simulates one move. Raft draws its election timeouts from crypto/rand, which the caller
 // seeds.
-func Run(seed uint64) Result {
+func Run(seed uint64) Result { return simulate(seed, (*world).operate) }
+
+func simulate(seed uint64, operate func(*world)) Result {
 	w := &world{ctx: context.Background(), result: Result{Reached: map[string]int{}}}
 	w.rng = rand.New(rand.NewPCG(seed, 0x30fe))
-	operator := w.spawn(nil, w.operate)
+	operator := w.spawn(nil, func() { operate(w) })
 	err := sim.Guard(func() {
 		for ; !operator.ended && w.err == nil; w.now += tick {
 			for _, c := range w.clusters {

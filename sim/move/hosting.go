@@ -1,0 +1,234 @@
+package move
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/sim"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/hosting"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// RunHosting simulates a cluster whose tenants are claimed, replaced, released, created, changed
+// and deleted, all at once, while shards split and merge. It checks that:
+//
+//  1. Each transaction takes effect on all of its keys or on none, also across a prefix's border.
+//  2. No acknowledged write is lost, no refused one appears, and no read is stale.
+//  3. A watch that resumes in a new tenant misses and repeats nothing.
+//  4. No lease ends early, and no key outlives its lease.
+//  5. Once the faults stop, no job is left, and the default tenant has no key of another.
+func RunHosting(seed uint64) Result {
+	return simulate(seed, func(w *world) {
+		r := &hostingRun{w: w, hosts: make([]*host, 4), lists: map[string]*list{}}
+		r.cluster = &cluster{w: w, name: "h", started: r.startHost}
+		r.operate()
+	})
+}
+
+type hostingRun struct {
+	w *world
+	*cluster
+	hosts []*host
+	// used are the prefixes that have users.
+	used    []string
+	lists   map[string]*list
+	appends []*appendOp
+	// stopping ends the clients and the operators.
+	stopping bool
+	// In a faultless run, no job may time out.
+	faultless bool
+}
+
+// The clients of leased hold leases, and the tenant of replaced gets new shards. The keys and the
+// users of fleeting come and go, so it passes between the tenants again and again.
+const (
+	leased   = "/a/"
+	replaced = "/b/"
+	fleeting = "/e/"
+)
+
+var borders = []string{leased + "1", "/x/", replaced + "1"}
+
+func (r *hostingRun) operate() {
+	w, layout := r.w, placement.Layout{Nodes: []kv.NodeID{1, 2, 3, 4}, Replicas: 3}
+	for _, key := range borders[:w.rng.IntN(3)] {
+		layout.SplitAt = append(layout.SplitAt, []byte(key))
+	}
+	layout.Shards = 1 + len(layout.SplitAt)
+	r.build(layout)
+	r.delayAtRandom()
+	r.eventually("a first key", func(p *process) error {
+		_, err := kv.Put(w.ctx, p, kv.PutRequest{Key: []byte(leased + "first")})
+		return err
+	})
+	w.calm = w.oneIn(4)
+	r.faultless = w.calm
+	w.spawn(nil, w.strikeNowAndThen)
+	w.Parallel(append(r.clients(), r.addUsers,
+		r.repeat(time.Second, r.toggleFleeting), r.repeat(1500*time.Millisecond, r.administer),
+		r.repeat(1500*time.Millisecond, r.administer), r.repeat(4*time.Second, r.reshape))...)
+	w.withoutFaults(r.finish)
+}
+
+// delayAtRandom gives each link its own latency, and at times keeps maps from the last node.
+func (r *hostingRun) delayAtRandom() {
+	var latency [5][5]time.Duration
+	for i := range len(latency) * len(latency) {
+		latency[i/len(latency)][i%len(latency)] = tick * pick(r.w.rng, []time.Duration{0, 0, 1, 8})
+	}
+	r.Delay = func(from, to kv.NodeID) time.Duration { return latency[from][to] }
+	if r.w.oneIn(2) {
+		r.Drop = func(m *sim.Message) bool {
+			return m.Request != nil && m.Request.Map != nil && m.Request.Map.Announce && !r.stopping
+		}
+	}
+}
+
+// repeat returns a task that repeats a step, with pauses up to a bound.
+func (r *hostingRun) repeat(pauseMax time.Duration, step func()) func() {
+	return func() {
+		for r.w.sleep(r.w.upTo(pauseMax)); !r.stopping; r.w.sleep(r.w.upTo(pauseMax)) {
+			step()
+		}
+	}
+}
+
+// onHost runs a step in any process.
+func (r *hostingRun) onHost(step func(*host) error) error {
+	return r.try(func(p *process) error { return step(r.hosts[p.node.ID-1]) })
+}
+
+func (r *hostingRun) addUsers() {
+	for _, prefix := range []string{replaced, leased} {
+		r.w.sleep(time.Second + r.w.upTo(2*time.Second))
+		r.used = append(r.used, prefix)
+		r.settle(prefix)
+	}
+	r.w.sleep(4 * time.Second)
+	r.stopping, r.w.calm = true, true
+}
+
+func (r *hostingRun) settle(prefix string) {
+	h := pick(r.w.rng, r.hosts)
+	r.w.spawn(h.process, func() { h.manager.Settle(r.w.ctx, []string{prefix}) })
+}
+
+func (r *hostingRun) toggleFleeting() {
+	if i := slices.Index(r.used, fleeting); i >= 0 {
+		r.used = slices.Delete(r.used, i, i+1)
+	} else {
+		r.used = append(r.used, fleeting)
+	}
+	r.settle(fleeting)
+}
+
+// administer runs one command of an operator.
+func (r *hostingRun) administer() {
+	ctx := r.w.ctx
+	what := pick(r.w.rng, []string{"create", "replace", "replace", "set", "delete", "compact"})
+	err := r.onHost(func(h *host) error {
+		s := tenancy.Current(h.ShardMap(), pick(r.w.rng, []string{"b", "b", "own"}))
+		switch {
+		case what == "create":
+			_, err := h.manager.Fill(ctx, &hosting.Fill{Settings: placement.Settings{Name: "own"}})
+			return err
+		case what == "compact":
+			resp, _ := h.Range(ctx, kv.RangeRequest{CountOnly: true})
+			_, err := h.Compact(ctx, max(resp.Revision, 1))
+			return err
+		case s == nil, what == "delete" && len(s.Tenant.Prefix) > 0:
+			return kv.ErrTenantNotFound
+		case what == "set":
+			return h.manager.Change(ctx, tenancy.Set(s.Tenant.Name, new(int64(1<<30)), nil))
+		case what == "delete":
+			return h.manager.Delete(ctx, &tenancy.Tenant{Shard: s.ID, ID: s.Tenant.ID})
+		}
+		return h.replace(s)
+	})
+	if err == nil {
+		r.w.reach(what)
+	}
+}
+
+// replace restores a tenant from the keys that it has behind the fence. So clients notice any write
+// that the old shard takes later.
+func (h *host) replace(old *placement.Shard) error {
+	finish := func(ctx context.Context, shard kv.ShardID) error {
+		all, err := h.in(old.ID, 0).Range(ctx, kv.RangeRequest{})
+		if err != nil {
+			return err
+		}
+		versions := kv.WatchResponse{Revision: all.Revision + 1}
+		for _, v := range all.KVs {
+			versions.Events = append(versions.Events, kv.Event{KV: v})
+		}
+		slices.SortStableFunc(versions.Events, func(a, b kv.Event) int {
+			return cmp.Compare(a.KV.ModRevision, b.KV.ModRevision)
+		})
+		to, err := h.in(shard, 0).store.BeginCopy(ctx)
+		if err != nil {
+			return err
+		}
+		return errors.Join(to.Add(ctx, &versions), to.Flush(ctx), to.Finish(ctx, versions.Revision))
+	}
+	fill := &hosting.Fill{Settings: old.Tenant.Settings, Replaces: old.ID, Finish: finish}
+	_, err := h.manager.Fill(h.w.ctx, fill)
+	return err
+}
+
+// reshape splits or merges shards of the default tenant.
+func (r *hostingRun) reshape() {
+	at := []byte(pick(r.w.rng, borders))
+	_ = r.onHost(func(h *host) error {
+		return h.ChangeMap(r.w.ctx, func(m *placement.Map) (placement.Map, error) {
+			if bytes.Equal(m.Locate(at).Range.Start, at) {
+				return m.PlanMerge(at)
+			}
+			return m.PlanSplit(at)
+		})
+	})
+}
+
+// noteMap takes a map that a host has made.
+func (r *hostingRun) noteMap(h *host, m *placement.Map) {
+	var entries []string
+	for _, s := range m.Tenants {
+		entries = append(entries, fmt.Sprint(s.Tenant.Name, ":", s.ID, ":", s.Tenant.State))
+		r.w.result.Reached[string(s.Tenant.State)]++
+	}
+	r.w.sayf("%v makes map %d with %d shards: %v", h, m.Version(), len(m.Shards), entries)
+	if r.w.oneIn(25) {
+		r.w.strike(h.process)
+	}
+}
+
+func (r *hostingRun) finish() {
+	r.used = []string{leased, replaced, fleeting}
+	r.eventually("the end of all jobs", func(p *process) error {
+		h := r.hosts[p.node.ID-1]
+		d, err := h.Demand(r.w.ctx, true)
+		due := tenancy.Step(h.ShardMap(), d)
+		return cmp.Or(err, errorUnless(len(due) == 0 && !tenancy.HasJobs(h.ShardMap()), "%v", due))
+	})
+	r.checkLists()
+	r.eventually("the default tenant's keys", func(p *process) error {
+		resp, err := p.Range(r.w.ctx, kv.RangeRequest{Range: kv.Range{End: []byte("/x/")}})
+		if len(resp.KVs) > 0 {
+			r.w.failf("the default tenant hides %q", resp.KVs[0].Key)
+		}
+		return err
+	})
+	for _, h := range r.hosts { // announcements were dropped
+		r.w.eventually("the last map", func() error { return h.RefreshMap(r.w.ctx) })
+	}
+	r.Delay = nil // or some message is always in transit
+	r.CompareReplicas()
+}
