@@ -52,7 +52,15 @@ func (h *History) Judge() *Verdict {
 		if c.Outcome == Answered {
 			v.Answered++
 		}
-		v.place(c)
+		if c.Kind != Revoke {
+			v.place(c)
+		}
+	}
+	// A revocation that finds no key has the current revision, which may be that of their deletion.
+	for _, c := range h.calls {
+		if c.Kind == Revoke {
+			v.place(c)
+		}
 	}
 	sightings := sightings(h.watches)
 	v.placeUnknown(h.calls, sightings)

@@ -102,6 +102,34 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+// A delete takes the last key of a lease just before its revocation, which is answered first.
+func TestRevokeBesideDelete(t *testing.T) {
+	p := Pair{Key: "k", Value: "v", Create: 2, Mod: 2, Version: 1, Lease: 7}
+	gone := Event{Pair: Pair{Key: "k", Mod: 3}, Deleted: true, Prev: p}
+	h := &History{calls: []*Call{
+		{Request: Request{Kind: Grant, Lease: 7, TTL: 60}, Begin: 1, End: 2, Revision: 1},
+		{
+			Request: Request{Then: []Action{{Kind: Put, From: "k", Value: "v", Lease: 7}}},
+			Begin:   3, End: 4, Revision: 2, Succeeded: true, Parts: []Part{{}},
+		},
+		{Request: Request{Kind: Revoke, Lease: 7}, Begin: 5, End: 7, Revision: 3},
+		{
+			Request: Request{Then: []Action{{Kind: Delete, From: "k"}}},
+			Begin:   6, End: 8, Revision: 3, Succeeded: true, Parts: []Part{{Deleted: 1}},
+		},
+	}}
+	for _, c := range h.calls {
+		c.Outcome = Answered
+	}
+	h.witnesses = []*Watch{{Start: 1, PrevKV: true, From: "\x00", To: "\x00", told: []Told{
+		{At: 4, Revision: 2, Events: []Event{{Pair: p}}},
+		{At: 8, Revision: 3, Events: []Event{gone}},
+	}}}
+	if v := h.Judge(); len(v.Problems) > 0 {
+		t.Error(v.Problems)
+	}
+}
+
 // TestLateDelete: a key was deleted, and a read has shown that. A delete without an answer begins
 // only then, but before a watch gets the event. It can't be the cause, and a lease can.
 func TestLateDelete(t *testing.T) {
