@@ -141,8 +141,10 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			st.Learner = known.State == placement.NodeLearner
 			st.Drained = known.State == placement.NodeDrained
 		}
+		name := met.peers[node.ID].Node.Name
 		if node.ID == n.self.ID {
 			st.Client, st.MoreClients, st.Connected = n.cfg.AdvertiseClient, n.cfg.MoreClients, true
+			name = n.cfg.Name
 			if !n.mapKeeper.runsAt(node.Peer) {
 				st.RunsAt = n.cfg.AdvertisePeer
 			}
@@ -150,9 +152,6 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			link, told := links[node.ID], met.peers[node.ID].Node
 			st.Client, st.MoreClients, _ = strings.Cut(met.clients[node.ID], ",")
 			st.Connected = link.Connected
-			if st.Name == st.Peer { // see lacksNames
-				st.Name = cmp.Or(told.Name, st.Name)
-			}
 			for _, founder := range met.Empty {
 				if founder.ID == node.ID {
 					st.Client, st.Connected = founder.Client, true
@@ -176,6 +175,9 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 				st.Directory = met.Met[node.ID]
 			}
 			n.mapKeeper.rebalancer.addLoss(&st)
+		}
+		if st.Name == st.Peer { // see lacksNames
+			st.Name = cmp.Or(name, st.Name)
 		}
 		list = append(list, st)
 	}
