@@ -268,7 +268,7 @@ func keeperCalls(c *cluster) map[string]keeperCall {
 			return err
 		}, auditLine{Call: "Top", User: "root", Result: "ok"}},
 		"WithReadable": {func(ctx context.Context) error {
-			read := func(kv.RangeSet, bool) error { return nil }
+			read := func(auth.Readable) error { return nil }
 			return c.here.WithReadable(ctx, "History", kv.PointRange([]byte("a")), read)
 		}, auditLine{
 			Call: "History", User: "root", Result: "ok",

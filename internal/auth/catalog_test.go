@@ -82,7 +82,7 @@ func TestUserReachesNoLaterTenantOfTheName(t *testing.T) {
 		old, err := h.here.CreateTenant(h.by("root"), auth.NewTenant{Name: "t"})
 		h.is(err, nil)
 		before, _ := h.host.LocalRecord(kv.RecordAuth)
-		h.is(h.host.ChangeMap(h.t.Context(), tenancy.Delete(old.Identity())), nil)
+		h.is(h.host.ChangeMap(h.t.Context(), tenancy.Delete(old.Identity(), 0)), nil)
 		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"alice"}}), nil)
 		_, version := h.record()
 		_, err = h.host.ReplaceRecord(h.t.Context(), kv.RecordAuth, version, before.Data)

@@ -90,7 +90,7 @@ func inTenant[T any](
 func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	before := g.known.Load()
 	q := target{keys: &req.Range, stale: req.Serializable}
-	allowed := func(u *User, r *rights) error { return mayRead(u, r, req.Range) }
+	allowed := func(u *User, r *rights) error { return mayReadAt(u, r, req.Range, req.Revision) }
 	resp, err := inTenant(ctx, g, q, allowed,
 		func(ctx context.Context, s tenantStore) (kv.RangeResponse, error) {
 			return s.Range(ctx, req)
@@ -170,7 +170,7 @@ func (g *Guard) mayRun(ctx context.Context, u *User, r *rights, t *kv.TxnRequest
 func (g *Guard) mayDo(ctx context.Context, u *User, r *rights, op *kv.Op) error {
 	switch {
 	case op.Range != nil:
-		return mayRead(u, r, op.Range.Range)
+		return mayReadAt(u, r, op.Range.Range, op.Range.Revision)
 	case op.Delete != nil:
 		if op.Delete.PrevKV {
 			if err := mayRead(u, r, op.Delete.Range); err != nil {

@@ -65,9 +65,10 @@ func (g *Guard) Watch(ctx context.Context) (kv.WatchStream, error) {
 // Add implements kv.WatchStream.
 func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	before := w.keeper.known.Load()
+	var has *rights
 	t, err := w.keeper.admit(w.caller, target{keys: &req.Range}, func(u *User, r *rights) error {
 		w.mu.Lock()
-		w.user = u
+		w.user, has = u, r
 		w.mu.Unlock()
 		return mayRead(u, r, req.Range)
 	})
@@ -78,6 +79,9 @@ func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 		return 0, errResume
 	case t.Shard != w.tenant.Shard:
 		return 0, errTenantChanged
+	}
+	if req.From, err = firstEvent(has.retired(t), &req); err != nil {
+		return 0, err
 	}
 	id, err := w.WatchStream.Add(req)
 	if err != nil {

@@ -3,25 +3,35 @@ package auth
 import (
 	"context"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
-// WithReadable calls read with the parts of a range that the caller may read; whole tells that
-// these are all of it. It returns the error of a Range if there are none, or if one was revoked by
-// the time that read returns. call is the name for the audit log.
+// Readable is what a caller may read of a range.
+type Readable struct {
+	Parts kv.RangeSet
+	// Restricted means that the parts are not all of it.
+	Restricted bool
+	// Retired is the history that the caller may not read.
+	Retired placement.Retired
+}
+
+// WithReadable calls read with what the caller may read of a range. It returns the error of a Range
+// if that is nothing, or if a part was revoked by the time that read returns. call is the name for
+// the audit log.
 func (k *Keeper) WithReadable(
-	ctx context.Context, call string, keys kv.Range, read func(parts kv.RangeSet, whole bool) error,
+	ctx context.Context, call string, keys kv.Range, read func(Readable) error,
 ) (err error) {
 	ctx, a := k.audit(ctx, call)
 	a.keys("read", keys)
 	a.usage.Keys = meter.KeysOf(keys)
 	defer func() { err = a.end(err) }()
-	parts, whole, err := k.admitParts(ctx, keys)
+	readable, err := k.admitParts(ctx, keys)
 	if err == nil {
-		err = read(parts, whole)
+		err = read(readable)
 	}
-	for _, part := range parts {
+	for _, part := range readable.Parts {
 		if err == nil {
 			_, err = k.admitRead(ctx, part, false)
 		}
@@ -30,21 +40,21 @@ func (k *Keeper) WithReadable(
 }
 
 // admitParts is admit for the parts of a range that the caller may read.
-func (k *Keeper) admitParts(
-	ctx context.Context, keys kv.Range,
-) (parts kv.RangeSet, whole bool, err error) {
-	parts, whole = kv.RangeSet{keys}, true
+func (k *Keeper) admitParts(ctx context.Context, keys kv.Range) (Readable, error) {
+	readable := Readable{Parts: kv.RangeSet{keys}}
 	var reads kv.TxnRequest
-	_, err = k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
+	var has *rights
+	t, err := k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
 		refused, own := mayRead(u, r, keys), kv.RangeSet(r.read).Intersect(keys)
 		if refused != nil && !r.outdated && len(own) > 0 {
-			parts, whole, refused = own, false, nil
+			readable, refused = Readable{Parts: own, Restricted: true}, nil
 		}
-		reads.Success = nil
-		for _, part := range parts {
+		reads.Success, has = nil, r
+		for _, part := range readable.Parts {
 			reads.Success = append(reads.Success, kv.Op{Range: &kv.RangeRequest{Range: part}})
 		}
 		return refused
 	})
-	return parts, whole, err
+	readable.Retired = has.retired(t)
+	return readable, err
 }

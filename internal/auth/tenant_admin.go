@@ -98,10 +98,8 @@ func (k *Keeper) DeleteTenant(ctx context.Context, name string) (err error) {
 		}
 		return err
 	}
-	if err := k.change(ctx, leaveTenant(&t), a.auditEntry); err != nil {
-		return err
-	}
-	return k.tenants.Delete(ctx, &t)
+	dismiss := func() error { return k.change(ctx, leaveTenant(&t), a.auditEntry) }
+	return k.tenants.Delete(ctx, &t, dismiss)
 }
 
 // Tenants returns the tables and the tenants' shards, with their states. It needs the role root,

@@ -103,7 +103,8 @@ func (c *claim) prepare(ctx context.Context, shard kv.ShardID) (err error) {
 		bytesMax: cmp.Or(c.fill.QuotaBytes, kv.TenantQuotaMax),
 	}
 	c.leases = leaseCopy{rt: c.cfg.Runtime, from: c.from, to: out, keys: keys}
-	if err = c.versions.begin(ctx); err == nil {
+	retired := c.cfg.Node.ShardMap().System.Retired.Floor(keys)
+	if err = c.versions.begin(ctx, retired); err == nil {
 		err = c.copyLeases(ctx)
 	}
 	for round := 0; err == nil && round < roundsMax; round++ {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -40,8 +41,18 @@ func (c *versionCopy) close() {
 	}
 }
 
-// begin copies all versions so far. A watch from the first revision tells the floor.
-func (c *versionCopy) begin(ctx context.Context) error {
+// begin copies all versions so far, but no history up to the revision retired. A watch from the
+// first revision tells the floor.
+func (c *versionCopy) begin(ctx context.Context, retired kv.Revision) error {
+	if c.floor = retired; retired != 0 {
+		switch err := c.copyFloor(ctx); {
+		case err == nil:
+			return c.watch(ctx, retired+1)
+		case !errors.Is(err, kv.ErrCompacted):
+			return err
+		}
+		c.floor = 0
+	}
 	err := c.watch(ctx, kv.FirstRevision)
 	if c.floor == 0 || c.through != 0 {
 		return err

@@ -10,25 +10,30 @@ import (
 	"github.com/miruvor/miruvor/internal/sched"
 )
 
-// clear deletes the default tenant's copy of a claimed prefix. It deletes no later version: if this
-// node is slow, the prefix may have returned to the default tenant by now. It runs once more
-// before a tenant is removed, since a recovery may have brought the copy back.
-func (m *Manager) clear(ctx context.Context, shard kv.ShardID) error {
+// clear deletes the default tenant's copy of a claimed prefix, and returns a revision without it,
+// or 0 if there was none. It deletes no later version: if this node is slow, the prefix may have
+// returned to the default tenant by now. It runs once more before a tenant is removed, since a
+// recovery may have brought the copy back.
+func (m *Manager) clear(ctx context.Context, shard kv.ShardID) (kv.Revision, error) {
 	s := m.cfg.Node.ShardMap().Shard(shard)
 	if s == nil || s.Tenant.Claimed == 0 {
-		return nil
+		return 0, nil
 	}
 	store, err := m.cfg.Node.Tenant(ctx, kv.DefaultTenant)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	c := clearing{m.cfg.Runtime, store, kv.PrefixRange(s.Tenant.Prefix), s.Tenant.Claimed}
 	req := kv.RangeRequest{Range: c.keys, BytesMax: pageBytes}
 	err = eachPage(ctx, store, req, func(page []kv.KeyValue) error { return c.delete(ctx, page) })
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return m.Change(ctx, tenancy.Cleared(s.Tenant.ID))
+	after, err := store.Range(ctx, kv.RangeRequest{Range: kv.PointRange(s.Tenant.Prefix)})
+	if err != nil {
+		return 0, err
+	}
+	return after.Revision, m.Change(ctx, tenancy.Cleared(s.Tenant.ID))
 }
 
 type clearing struct {

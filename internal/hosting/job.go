@@ -110,11 +110,15 @@ func (m *Manager) fence(ctx context.Context, j tenancy.Job) error {
 	})
 }
 
-// Delete removes a tenant with its data. It needs no fence, so the shard may be down.
-func (m *Manager) Delete(ctx context.Context, t *tenancy.Tenant) error {
-	err := m.clear(ctx, t.Shard)
+// Delete removes a tenant with its data. It needs no fence, so the shard may be down. dismiss
+// takes the rights of its users, once only the system shard is needed for the rest.
+func (m *Manager) Delete(ctx context.Context, t *tenancy.Tenant, dismiss func() error) error {
+	cleared, err := m.clear(ctx, t.Shard)
 	if err == nil {
-		err = m.Change(ctx, tenancy.Delete(t.Identity()))
+		err = dismiss()
+	}
+	if err == nil {
+		err = m.Change(ctx, tenancy.Delete(t.Identity(), cleared))
 	}
 	if err != nil {
 		return err
@@ -130,7 +134,8 @@ func (m *Manager) release(ctx context.Context, shard kv.ShardID) error {
 	if err := m.Import(ctx); err != nil {
 		return err
 	}
-	if err := m.clear(ctx, shard); err != nil {
+	cleared, err := m.clear(ctx, shard)
+	if err != nil {
 		return err
 	}
 	return m.runJob(ctx, "release", func(j tenancy.Job) error {
@@ -140,7 +145,7 @@ func (m *Manager) release(ctx context.Context, shard kv.ShardID) error {
 		if unused, err := m.isUnused(ctx, shard); !unused {
 			return cmp.Or(err, tenancy.ErrAbandoned)
 		}
-		return m.Change(ctx, j.Released())
+		return m.Change(ctx, j.Released(cleared))
 	})
 }
 

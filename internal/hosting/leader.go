@@ -107,7 +107,7 @@ func (m *Manager) do(ctx context.Context, a tenancy.Action) {
 	case tenancy.Import:
 		err = m.Import(ctx)
 	case tenancy.Clear:
-		err = m.clear(ctx, a.Shard)
+		_, err = m.clear(ctx, a.Shard)
 	case tenancy.Release:
 		err = m.release(ctx, a.Shard)
 	case tenancy.Claim:

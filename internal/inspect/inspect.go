@@ -50,8 +50,8 @@ type Progress struct{ Done, Total atomic.Int64 }
 type job struct {
 	*Inspector
 	scope kvjson.Scope
-	// parts are the keys that the caller asked for and may read.
-	parts kv.RangeSet
+	// readable is what the caller asked for and may read.
+	readable auth.Readable
 	// floor is the highest compaction floor of all pages.
 	floor kv.Revision
 }
@@ -64,12 +64,12 @@ func (in *Inspector) run(
 	if err := in.Limits.CheckWatch(&kv.WatchRequest{Range: keys}); err != nil {
 		return err
 	}
-	within := func(parts kv.RangeSet, whole bool) error {
+	within := func(r auth.Readable) error {
 		in, err := in.in(ctx, auth.BoundShard(ctx))
 		if err != nil {
 			return err
 		}
-		j := &job{Inspector: in, parts: parts, scope: kvjson.Scope{Restricted: !whole}}
+		j := &job{Inspector: in, readable: r, scope: kvjson.Scope{Restricted: r.Restricted}}
 		if j.scope.Revision, err = timeline.Current(ctx, in.Cluster); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (in *Inspector) run(
 		return work(j)
 	}
 	if in.Users == nil {
-		return within(kv.RangeSet{keys}, true)
+		return within(auth.Readable{Parts: kv.RangeSet{keys}})
 	}
 	return in.Users.WithReadable(ctx, call, keys, within)
 }
@@ -105,7 +105,7 @@ func (j *job) scan(
 	ctx context.Context, req *wire.ListVersions, visit func([]wire.Version) error,
 ) error {
 	var stack []wire.ListVersions
-	for _, keys := range slices.Backward(j.parts) {
+	for _, keys := range slices.Backward(j.readable.Parts) {
 		stack = append(stack, wire.ListVersions{Keys: keys, Before: req.Before})
 	}
 	for len(stack) > 0 {
@@ -116,11 +116,15 @@ func (j *job) scan(
 			return err
 		}
 		j.floor, stack = max(j.floor, page.Compacted), pushRest(stack[:len(stack)-1], next, page)
-		if err := visit(page.Versions); err != nil {
+		if err := visit(slices.DeleteFunc(page.Versions, j.isRetired)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (j *job) isRetired(v wire.Version) bool {
+	return j.readable.Retired != nil && j.readable.Retired.Hides(kv.PointRange(v.Key), v.Revision)
 }
 
 // pushRest pushes the requests for what a page lacks: the keys of other shards, and on top the next

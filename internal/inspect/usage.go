@@ -54,7 +54,7 @@ func (j *job) countKeys(ctx context.Context, p *Progress) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	var total int64
-	for _, keys := range j.parts {
+	for _, keys := range j.readable.Parts {
 		resp, err := j.Cluster.Range(ctx, kv.RangeRequest{Range: keys, CountOnly: true})
 		if err != nil {
 			return

@@ -3,6 +3,8 @@ package server_test
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"reflect"
 	"strings"
 	"testing"
@@ -107,4 +109,54 @@ func TestLockAcrossClaim(t *testing.T) {
 	if !errors.Is(err, kv.ErrInvalid) {
 		t.Errorf("root's put: %v", err)
 	}
+}
+
+// The next user of a prefix reads nothing of the last, whether it gets a tenant or not.
+func TestHistoryOfDeletedTenant(t *testing.T) {
+	l, keys := newLandlordWith(t, false), kv.PrefixRange([]byte("/a/"))
+	claim := kvjson.TenantRequest{Name: "a", Prefix: "/a/"}
+	l.put("/a/secret", "/b/1") // revisions 2 and 3; 4 deletes the old copy
+	l.addPrefix("a")
+	must(l.CreateTenant(t.Context(), claim))
+	must(0, l.DeleteTenant(t.Context(), "a"))
+	must(l.PutUser(t.Context(), kvjson.User{Name: "b", Password: new("b"), Grant: []string{"a"}}))
+	l.put("/a/new")
+	next, _ := l.signIn("b")
+	old := &pb.RangeRequest{Key: keys.Start, RangeEnd: keys.End, Revision: 2}
+	watch := func(from int64) (r *pb.WatchResponse) {
+		stream := must(pb.NewWatchClient(l.conn).Watch(next))
+		req := &pb.WatchCreateRequest{Key: keys.Start, RangeEnd: keys.End, StartRevision: from}
+		create := &pb.WatchRequest_CreateRequest{CreateRequest: req}
+		must(0, stream.Send(&pb.WatchRequest{RequestUnion: create}))
+		for !r.GetCanceled() && len(r.GetEvents()) == 0 {
+			r = must(stream.Recv())
+		}
+		return r
+	}
+	check := func(where string) {
+		if r, err := pb.NewKVClient(l.conn).Range(next, old); status.Code(err) != codes.OutOfRange {
+			t.Errorf("a range in %s: %v, %v", where, r, err)
+		}
+		if r := watch(2); !r.Canceled {
+			t.Errorf("an old watch in %s: %v", where, r)
+		}
+		if r := watch(4); len(r.Events) != 1 || string(r.Events[0].Kv.Key) != "/a/new" {
+			t.Errorf("a watch from the floor in %s: %v", where, r)
+		}
+		url := "http://b:b@" + l.config.Client + "/v1/history?prefix=/a/"
+		req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+		req.Close = true
+		resp := must(http.DefaultClient.Do(req))
+		defer resp.Body.Close()
+		if text := string(must(io.ReadAll(resp.Body))); strings.Contains(text, "secret") ||
+			!strings.Contains(text, "/a/new") {
+			t.Errorf("the history in %s: %s", where, text)
+		}
+	}
+	check("default")
+	if r := must(l.Range(t.Context(), kv.RangeRequest{Revision: 3})); len(r.KVs) != 2 {
+		t.Errorf("root reads %v", r.KVs)
+	}
+	must(l.CreateTenant(t.Context(), claim))
+	check("a new tenant")
 }

@@ -149,7 +149,8 @@ func (r *hostingRun) administer() {
 		case what == "set":
 			return h.manager.Change(ctx, tenancy.Set(s.Tenant.Name, new(int64(1<<30)), nil))
 		case what == "delete":
-			return h.manager.Delete(ctx, &tenancy.Tenant{Shard: s.ID, ID: s.Tenant.ID})
+			t := &tenancy.Tenant{Shard: s.ID, ID: s.Tenant.ID}
+			return h.manager.Delete(ctx, t, func() error { return nil })
 		}
 		return h.replace(s)
 	})

@@ -51,6 +51,8 @@ type Shard struct {
 	LastTenant kv.ShardID `json:",omitempty"`
 	// Catalog is set for the system shard: the last version that package tenancy has made.
 	Catalog uint64 `json:",omitempty"`
+	// Retired is set for the system shard.
+	Retired Retired `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`
 }

@@ -127,18 +127,28 @@ func Cleared(id kv.TenantID) Command {
 	})
 }
 
-// Delete removes a tenant, and the shard that is being filled for it.
-func Delete(id kv.TenantID) Command {
-	return command(func(d *draft) (err error) {
-		d.remove(func(s placement.Shard) bool {
-			if s.Tenant.ID == id && s.Tenant.State == placement.Clearing {
-				err = kv.Because(kv.ErrConflict, "the default tenant still has a copy of the "+
-					"keys; try again")
-			}
-			return s.Tenant.ID == id
+// Delete removes a tenant, and the shard that is being filled for it. cleared is a revision at
+// which the default tenant had deleted its copy, or 0 if it had none.
+func Delete(id kv.TenantID, cleared kv.Revision) Command {
+	return command(func(d *draft) error {
+		s := find(&d.Map, func(e *placement.Tenant) bool {
+			return e.ID == id && e.State.IsCurrent()
 		})
-		return err
+		if s != nil && s.Tenant.State == placement.Clearing {
+			return kv.Because(kv.ErrConflict, "the default tenant still has a copy of the keys; "+
+				"try again")
+		}
+		d.retire(s, cleared)
+		d.remove(func(s placement.Shard) bool { return s.Tenant.ID == id })
+		return nil
 	})
+}
+
+// retire records that the prefix of a shard, which may be nil, returns to the default tenant.
+func (d *draft) retire(s *placement.Shard, cleared kv.Revision) {
+	if s != nil && cleared != 0 {
+		d.System.Retired = d.System.Retired.With(s.Tenant.Prefix, cleared)
+	}
 }
 
 // Discard removes a shard that no tenant has.

@@ -17,7 +17,8 @@
 //     be abandoned at any time, by anybody, and nothing has to be undone.
 //  3. Keys change their shard only after a map has paused their requests, and the old shards have
 //     fenced all earlier maps.
-//  4. A prefix returns to the default tenant only after that has deleted its old copy.
+//  4. A prefix returns to the default tenant only after that has deleted its old copy. The
+//     history of that copy is then retired: only root reads it.
 //
 // Source: decision 54 (docs/decisions).
 package tenancy

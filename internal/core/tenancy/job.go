@@ -128,9 +128,11 @@ func (j Job) Release(shard kv.ShardID) Command {
 	})
 }
 
-// Released removes the tenant that the job has found empty, unless the job was abandoned.
-func (j Job) Released() Command {
+// Released removes the tenant that the job has found empty, unless the job was abandoned. cleared
+// is as for Delete.
+func (j Job) Released(cleared kv.Revision) Command {
 	return command(func(d *draft) error {
+		d.retire(j.Shard(&d.Map), cleared)
 		d.remove(func(s placement.Shard) bool { return s.Tenant.Job == uint64(j) })
 		return nil
 	})

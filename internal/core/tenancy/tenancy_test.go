@@ -40,7 +40,7 @@ func anyCommand(rng *rand.Rand, m *placement.Map) Command {
 		commit := Commit(s.ID, Outcome{Claimed: kv.Revision(len(e.Prefix))})
 		all = append(all, j.Switch(), commit, commit, recoverMap)
 	case e.State.IsCurrent():
-		all = append(all, Delete(e.ID), j.Released())
+		all = append(all, Delete(e.ID, 0), j.Released(0))
 	}
 	return all[rng.IntN(len(all))]
 }
