@@ -77,11 +77,12 @@ func (j *restoreJob) run(ctx context.Context) error {
 	return j.Users.RestoreTenant(ctx, n, old.Shard)
 }
 
+// quota returns 0 if the tenant keeps its own, which may change during the restore.
 func (j *restoreJob) quota(ctx context.Context) (int64, error) {
 	shards, err := j.Node.TenantShards(ctx, false)
 	isOld := func(s kv.TenantShard) bool { return s.ID == j.src.old.Shard }
-	if i := slices.IndexFunc(shards, isOld); i >= 0 {
-		return cmp.Or(j.opts.QuotaBytes, shards[i].QuotaBytes), nil
+	if slices.ContainsFunc(shards, isOld) {
+		return j.opts.QuotaBytes, nil
 	}
 	return cmp.Or(j.opts.QuotaBytes, j.src.saved.QuotaBytes), err
 }

@@ -46,6 +46,9 @@ func (j Job) Begin(s placement.Settings, replaces kv.ShardID, room Room) Command
 		e := d.enter(d.Shard(d.System.LastTenant), placement.Filling, uint64(j))
 		e.Settings, e.Replaces = s, replaces
 		e.ID = cmp.Or(s.ID, kv.TenantID(d.System.LastTenant))
+		if replaces != 0 && s.QuotaBytes == 0 {
+			return e.SetQuota(d.Shard(replaces).Tenant.QuotaBytes)
+		}
 		return e.SetQuota(s.QuotaBytes)
 	})
 }
