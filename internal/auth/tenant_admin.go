@@ -116,3 +116,6 @@ func (k *Keeper) Tenants(ctx context.Context, own string) (*Tables, []kv.TenantS
 	shards, err := k.host.TenantShards(ctx, true)
 	return tables, shards, err
 }
+
+// CompleteStatus adds the failures of automatic changes to a node's status. It needs a Host.
+func (k *Keeper) CompleteStatus(st *kv.Status) { st.Tenants.Failures = k.tenants.Failures() }

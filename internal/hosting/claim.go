@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -49,13 +50,16 @@ func (m *Manager) Claim(ctx context.Context, s placement.Settings) (kv.ShardID, 
 	c := &claim{Manager: m, from: from}
 	defer c.versions.close()
 	c.fill = Fill{Settings: s, Prepare: c.prepare, Finish: c.finish}
+	if err := c.checkImports(ctx); err != nil { // a refusal should cost no shard
+		return 0, err
+	}
 	shard, err := m.Fill(ctx, &c.fill)
 	if err != nil {
 		return 0, err
 	}
 	m.cfg.Log.Info("a prefix has become a tenant", "prefix", string(s.Prefix), "tenant", s.Name,
 		"revision", int64(c.versions.through), "bytes", c.versions.bytes)
-	m.do(ctx, tenancy.Action{Kind: tenancy.Clear, Shard: shard, Prefix: string(s.Prefix)})
+	_, _ = m.clear(ctx, shard) // else the leader does it
 	return shard, nil
 }
 
@@ -77,6 +81,24 @@ func (m *Manager) claimWanted(ctx context.Context, prefix string) error {
 		return nil
 	}
 	return err
+}
+
+var errImporting = kv.Invalid("an import of these keys is unfinished")
+
+// checkImports returns errImporting. An import writes its keys together with its mark, so they must
+// stay in one tenant.
+func (c *claim) checkImports(ctx context.Context) error {
+	req := kv.RangeRequest{Range: kv.PrefixRange([]byte(kv.ImportMarks)), KeysOnly: true}
+	return eachPage(ctx, c.from, req, func(marks []kv.KeyValue) error {
+		for i := range marks {
+			key := marks[i].Key
+			if kv.PrefixRange(key[len(kv.ImportMarks):]).Overlaps(kv.PrefixRange(c.fill.Prefix)) {
+				return fmt.Errorf("%w; let it finish, or abandon it with miruvor del --hex %x",
+					errImporting, key)
+			}
+		}
+		return nil
+	})
 }
 
 // Before the pause, a claim catches up until a round is short, or for so many rounds.
@@ -127,7 +149,10 @@ func (c *claim) copyLeases(ctx context.Context) error {
 // finish runs while no client can read or write the prefix.
 func (c *claim) finish(ctx context.Context, _ kv.ShardID) error {
 	v := &c.versions
-	err := v.catchUp(ctx)
+	err := c.checkImports(ctx)
+	if err == nil {
+		err = v.catchUp(ctx)
+	}
 	if err == nil {
 		err = c.copyLeases(ctx)
 	}

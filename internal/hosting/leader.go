@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -18,6 +20,8 @@ const (
 	// An action that is still due is repeated after a pause, which doubles up to a bound.
 	repeatMin = time.Second
 	repeatMax = 5 * time.Minute
+	// importPoll is that pause for a claim that waits for an import. It costs only a read.
+	importPoll = 3 * time.Second
 )
 
 // Run does the work of the system shard's leader whenever this node is that, until ctx ends.
@@ -31,6 +35,7 @@ func (m *Manager) Run(ctx context.Context) {
 	}, func() {
 		for m.cfg.Runtime.Sleep(ctx, stepInterval) {
 			tried = m.step(ctx, tried)
+			m.failures.Store(new(failures(tried)))
 		}
 	})
 }
@@ -57,7 +62,44 @@ func (m *Manager) due(ctx context.Context) []tenancy.Action {
 type attempt struct {
 	ended time.Time
 	pause time.Duration
+	// problem is empty unless it has failed.
+	problem string
 }
+
+// repeat makes the attempt after last, and logs a new problem.
+func (m *Manager) repeat(ctx context.Context, a tenancy.Action, last attempt) attempt {
+	err := m.do(ctx, a)
+	next := attempt{ended: m.cfg.Runtime.Now(), pause: min(max(2*last.pause, repeatMin), repeatMax)}
+	if err == nil || ctx.Err() != nil {
+		return next
+	}
+	if next.problem = err.Error(); next.problem != last.problem {
+		m.cfg.Log.Warn("a change of tenants has failed, and is tried again", "action", a.Kind,
+			"prefix", a.Prefix, "err", err)
+	}
+	if errors.Is(err, errImporting) {
+		next.pause = importPoll
+	}
+	return next
+}
+
+// failures describes the first few attempts that have failed.
+func failures(tried map[tenancy.Action]attempt) (all []string) {
+	const listedMax = 3
+	for a, last := range tried {
+		if last.problem != "" {
+			all = append(all, fmt.Sprintf("can't %v: %s", a, last.problem))
+		}
+	}
+	if slices.Sort(all); len(all) > listedMax {
+		return append(all[:listedMax],
+			fmt.Sprintf("%d changes of tenants fail in all; the log has them", len(all)))
+	}
+	return all
+}
+
+// Failures describes the actions that this node, as the leader, has tried in vain.
+func (m *Manager) Failures() []string { return *cmp.Or(m.failures.Load(), new([]string)) }
 
 // step does the actions that are due, and returns their attempts.
 func (m *Manager) step(
@@ -70,8 +112,7 @@ func (m *Manager) step(
 	for _, a := range m.due(ctx) {
 		last, again := before[a]
 		if !again || m.cfg.Runtime.Now().Sub(last.ended) >= last.pause {
-			m.do(ctx, a)
-			last = attempt{m.cfg.Runtime.Now(), min(max(2*last.pause, repeatMin), repeatMax)}
+			last = m.repeat(ctx, a, last)
 		}
 		tried[a] = last
 	}
@@ -79,16 +120,16 @@ func (m *Manager) step(
 }
 
 // Settle does the actions that are due for some prefixes, on any node. It also waits for the jobs
-// that others run for them.
+// that others run for them. It leaves those that fail to the leader.
 func (m *Manager) Settle(ctx context.Context, prefixes []string) {
 	due := m.due(ctx)
 	if len(due) > 0 && due[0].Kind == tenancy.Import {
-		m.do(ctx, due[0])
+		_ = m.do(ctx, due[0])
 		due = m.due(ctx)
 	}
 	for _, a := range due {
 		if slices.Contains(prefixes, a.Prefix) {
-			m.do(ctx, a)
+			_ = m.do(ctx, a)
 		}
 	}
 	hasJob := func(prefix string) bool {
@@ -100,9 +141,7 @@ func (m *Manager) Settle(ctx context.Context, prefixes []string) {
 	}
 }
 
-// do does an action. It only logs a failure, since the leader tries again.
-func (m *Manager) do(ctx context.Context, a tenancy.Action) {
-	var err error
+func (m *Manager) do(ctx context.Context, a tenancy.Action) (err error) {
 	switch a.Kind {
 	case tenancy.Import:
 		err = m.Import(ctx)
@@ -113,10 +152,7 @@ func (m *Manager) do(ctx context.Context, a tenancy.Action) {
 	case tenancy.Claim:
 		err = m.claimWanted(ctx, a.Prefix)
 	}
-	if err != nil && ctx.Err() == nil {
-		m.cfg.Log.Warn("a change of tenants has failed, and is tried again", "action", a.Kind,
-			"prefix", a.Prefix, "err", err)
-	}
+	return err
 }
 
 // jobsTopic asks a node for the jobs that it runs.

@@ -26,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/sched"
+	"sync/atomic"
 )
 
 // Node is the local node. Its methods time out by themselves.
@@ -68,7 +69,8 @@ type Config struct {
 type Manager struct {
 	cfg Config
 	// running has a tenancy.Job for each that runs here.
-	running sync.Map
+	running  sync.Map
+	failures atomic.Pointer[[]string]
 	metrics
 }
 

@@ -24,6 +24,10 @@ const (
 	TenantQuotaMax     = 64 << 30
 )
 
+// ImportMarks and a prefix make the key that exists while an import of that prefix is unfinished.
+// None of its keys may pass to a tenant meanwhile.
+const ImportMarks = "\x00miruvor/import/"
+
 // ErrTenantNotFound is a tenant that the cluster does not have, or no longer.
 var ErrTenantNotFound = errors.New("tenant not found")
 
@@ -95,6 +99,8 @@ type TenantsStatus struct {
 	Unreached []string `json:"unreached,omitempty"`
 	// Lost names those that return ErrTenantLost.
 	Lost []string `json:"lost,omitempty"`
+	// Failures describe automatic changes that have failed. Only the system shard's leader has any.
+	Failures []string `json:"failures,omitempty"`
 }
 
 // TenantAdmin has the shards of tenants. Package auth decides who reaches them.

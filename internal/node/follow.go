@@ -2,19 +2,11 @@ package node
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
-	"github.com/miruvor/miruvor/internal/kv"
 )
-
-// followStatus has the function that SetFollowStatus has set.
-type followStatus = atomic.Pointer[func(*kv.Status)]
-
-// SetFollowStatus sets a function that completes each status of the node. It must not block.
-func (n *Node) SetFollowStatus(complete func(*kv.Status)) { n.followStatus.Store(&complete) }
 
 // Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
 // cheap.

@@ -30,9 +30,9 @@ type resources struct {
 	// threads are nil until the member's role is decided.
 	threads threads
 	// systemState is the last known state of the system shard, nil at first.
-	systemState  systemState
-	followStatus followStatus
-	measured     *measured
+	systemState systemState
+	completers  completers
+	measured    *measured
 	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.

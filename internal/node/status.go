@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"sync/atomic"
 )
 
 // Status implements kv.Store.
@@ -69,8 +70,8 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
 			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
 	}
-	if complete := n.followStatus.Load(); complete != nil {
-		(*complete)(&st)
+	for _, complete := range n.completers.get() {
+		complete(&st)
 	}
 	return st, ctx.Err()
 }
@@ -182,4 +183,18 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 		list = append(list, st)
 	}
 	return list
+}
+
+// completers has the functions of OnStatus.
+type completers struct{ atomic.Value }
+
+func (c *completers) get() []func(*kv.Status) {
+	all, _ := c.Load().([]func(*kv.Status))
+	return all
+}
+
+// OnStatus adds a function that completes each status of the node, and does not block. Only one
+// goroutine may call OnStatus.
+func (n *Node) OnStatus(complete func(*kv.Status)) {
+	n.completers.Store(append(n.completers.get(), complete))
 }

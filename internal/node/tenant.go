@@ -65,6 +65,7 @@ func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 	}
 	for _, node := range append([]kv.NodeID{n.self.ID}, s.Nodes...) {
 		if state, ok := t.stateOn(ctx, node); ok {
+			state.Shard.Tenant = s.Tenant.Name
 			st.Shards, st.Alarms = []kv.ShardStatus{state.Shard}, state.Alarms
 			st.Revision, st.Ready = max(st.Revision, state.Shard.Revision), state.Shard.Leader != 0
 			size := max(state.Bytes, 1) // 0 means unknown

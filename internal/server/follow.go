@@ -69,7 +69,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		return answerForwarded(query, store, tenants)
 	})
 	s.node.Answer(followingTopic, tenants.answerReports)
-	s.node.SetFollowStatus(store.CompleteStatus)
+	s.node.OnStatus(store.CompleteStatus)
 	var running sync.WaitGroup
 	running.Go(tenants.run)
 	running.Go(func() {

@@ -115,6 +115,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	o.history, o.node = s.startSampling(c.Auth.Meter), s.node
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
+		s.node.OnStatus(s.clients.users.CompleteStatus)
 		stopDefault := timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
 		stopTenants := timeline.RecordTenants(s.node, c.Node.Logger)
 		s.stopTimes = func() { stopDefault(); stopTenants() }

@@ -143,12 +143,7 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 		if r := watch(4); len(r.Events) != 1 || string(r.Events[0].Kv.Key) != "/a/new" {
 			t.Errorf("a watch from the floor in %s: %v", where, r)
 		}
-		url := "http://b:b@" + l.config.Client + "/v1/history?prefix=/a/"
-		req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
-		req.Close = true
-		resp := must(http.DefaultClient.Do(req))
-		defer resp.Body.Close()
-		if text := string(must(io.ReadAll(resp.Body))); strings.Contains(text, "secret") ||
+		if text := l.get("b", "/v1/history?prefix=/a/"); strings.Contains(text, "secret") ||
 			!strings.Contains(text, "/a/new") {
 			t.Errorf("the history in %s: %s", where, text)
 		}
@@ -159,4 +154,61 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 	}
 	must(l.CreateTenant(t.Context(), claim))
 	check("a new tenant")
+}
+
+func TestClaimWaitsForAnImport(t *testing.T) {
+	l := newLandlord(t)
+	l.put(kv.ImportMarks, "/a/1")
+	l.addPrefix("a")
+	await := func(holds func(kv.TenantsStatus) bool) kv.TenantsStatus {
+		for {
+			if st := must(l.Status(t.Context())).Tenants; holds(st) {
+				return st
+			}
+			<-time.After(10 * time.Millisecond)
+		}
+	}
+	st := await(func(st kv.TenantsStatus) bool { return st.Count+len(st.Failures) > 0 })
+	if !strings.Contains(fmt.Sprint(st.Failures), `tenant of "/a/": an import`) {
+		t.Fatalf("the status: %+v", st)
+	}
+	mark := kv.DeleteRequest{Range: kv.PointRange([]byte(kv.ImportMarks))}
+	must(l.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: &mark}}}))
+	await(func(st kv.TenantsStatus) bool { return len(st.Failures) == 0 })
+	must(l.Tenant(t.Context(), "a"))
+}
+
+func TestRefusedClaims(t *testing.T) {
+	l := newLandlordWith(t, false)
+	l.addPrefix("a")
+	for _, key := range []string{"/a/1", "/a/2"} {
+		must(kv.Put(t.Context(), l, kv.PutRequest{Key: []byte(key), Value: make([]byte, 1<<20)}))
+	}
+	refuses := func(why string, with kvjson.TenantChange) {
+		claim := kvjson.TenantRequest{Name: "a", Prefix: "/a/", TenantChange: with}
+		if _, err := l.CreateTenant(t.Context(), claim); !strings.Contains(fmt.Sprint(err), why) {
+			t.Errorf("got %v, want %q", err, why)
+		}
+	}
+	refuses("brings its keys and users", kvjson.TenantChange{Users: []string{"a"}})
+	refuses("exceed the quota", kvjson.TenantChange{QuotaBytes: new(int64(1 << 20))})
+	l.put("/a/" + strings.Repeat("k", kv.ShortKeyBytes))
+	refuses("is too long", kvjson.TenantChange{})
+	if n := must(l.Range(t.Context(), kv.RangeRequest{CountOnly: true})).Count; n != 3 {
+		t.Errorf("the default tenant has %d keys", n)
+	}
+	const failed = `miruvor_tenant_jobs_total{kind="claim",result="failed"} 2`
+	if !strings.Contains(l.get("root", "/metrics"), failed) {
+		t.Errorf("the metrics lack %s", failed)
+	}
+}
+
+// get returns the answer to a user's HTTP request.
+func (l *landlord) get(user, path string) string {
+	url := "http://" + user + ":" + user + "@" + l.config.Client + path
+	req := must(http.NewRequestWithContext(l.t.Context(), http.MethodGet, url, nil))
+	req.Close = true
+	resp := must(http.DefaultClient.Do(req))
+	defer resp.Body.Close()
+	return string(must(io.ReadAll(resp.Body)))
 }

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
@@ -205,6 +206,9 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	progress := newImportProgress(cmd.ErrOrStderr())
 	o := m.options
 	o.From, o.To, o.Prefix = from, target, prefix
+	if m.signIn.tenant != auth.DefaultTenant {
+		o.Catalog = target
+	}
 	o.RequestTimeout = m.timeout
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
 	if m.dryRun {

@@ -8,8 +8,8 @@ type change struct {
 	batch
 }
 
-// changesOf groups events by revision. It leaves out the marks of other imports.
-func changesOf(events []kv.Event) (changes []change) {
+// changesOf groups events by revision. It leaves out the keys that the part skips.
+func (p *part) changesOf(events []kv.Event) (changes []change) {
 	for events := range kv.ByRevision(events) {
 		c := change{revision: events[0].KV.ModRevision}
 		last := map[string]int{} // etcd may change a key twice in a revision
@@ -18,7 +18,7 @@ func changesOf(events []kv.Event) (changes []change) {
 		}
 		for i, e := range events {
 			switch {
-			case isMark(e.KV.Key), i != last[string(e.KV.Key)]:
+			case p.skips(e.KV.Key), i != last[string(e.KV.Key)]:
 			case e.Deleted:
 				c.delete(e.KV.Key)
 			default:

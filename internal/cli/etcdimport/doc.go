@@ -10,6 +10,8 @@
 //	     ── leases ─────┴─> copier (another) ───┴── grants, keep-alives
 //	                                       mark ─┘
 //
+// Each tenant of the target that gets keys has its own job and mark.
+//
 // The mark is the import's checkpoint and fencing token: a key in the target, one per
 // prefix, with the source's ID, the progress, and the import that owns it. Every
 // transaction that writes an imported key compares the mark's revision, and the mark is

@@ -129,7 +129,7 @@ func (f *follower) take(ctx context.Context, message kv.WatchResponse) error {
 	var pending group
 	for more := true; more; {
 		f.watermark = max(f.watermark, message.Revision)
-		for _, c := range changesOf(message.Events) {
+		for _, c := range f.changesOf(message.Events) {
 			if err := f.add(ctx, &pending, &c); err != nil {
 				return err
 			}

@@ -46,8 +46,8 @@ type copiedLease struct {
 
 func newLeaseCopier(o *Options, s *source, p *retrier) *leaseCopier {
 	return &leaseCopier{
-		source: s, store: o.To, retrier: p, all: len(o.Prefix) == 0, follow: o.Follow,
-		leases: map[kv.LeaseID]*copiedLease{},
+		source: s, store: o.To, retrier: p, all: len(o.Prefix) == 0 && !s.implied,
+		follow: o.Follow, leases: map[kv.LeaseID]*copiedLease{},
 	}
 }
 

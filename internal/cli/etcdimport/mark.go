@@ -9,15 +9,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// markPrefix is the prefix of the marks' keys. They are neither imported nor counted as
-// keys of the target.
-const markPrefix = "\x00miruvor/import/"
-
 // MarkKey returns the key in the target that marks an unfinished import of the keys
-// with this prefix.
-func MarkKey(prefix []byte) []byte { return append([]byte(markPrefix), prefix...) }
+// with this prefix. In a tenant with a prefix, that comes before it.
+func MarkKey(prefix []byte) []byte { return append([]byte(kv.ImportMarks), prefix...) }
 
-func isMark(key []byte) bool { return bytes.HasPrefix(key, []byte(markPrefix)) }
+// isMark reports whether a key is a mark. These are neither imported nor counted as keys of the
+// target.
+func isMark(key []byte) bool { return bytes.Contains(key, []byte(kv.ImportMarks)) }
 
 // mark is the checkpoint of an import.
 type mark struct {

@@ -17,6 +17,8 @@ type Options struct {
 	From *clientv3.Client
 	// To is the target. Nobody else may write the imported keys.
 	To kv.Store
+	// Catalog has the tenants of To. With nil, all keys go to the tenant that To reaches.
+	Catalog Catalog
 	// Prefix is the prefix of the keys to import; empty for all.
 	Prefix []byte
 	// Follow continues with the changes of the source, until the context ends.
@@ -35,7 +37,7 @@ type Options struct {
 	// which temporary errors are retried. 0 is 10 s and 10 min.
 	RequestTimeout, RetryFor time.Duration
 	Logger                   *slog.Logger
-	// Progress, if set, is called periodically, from one goroutine.
+	// Progress, if set, is called periodically, never concurrently.
 	Progress func(Progress)
 }
 

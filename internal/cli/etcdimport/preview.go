@@ -24,14 +24,19 @@ type Difference struct {
 	ModRevision kv.Revision
 }
 
-// Preview visits, in order, the keys that Import would change now. It writes nothing. It returns
-// the errors with which Import would refuse to begin, those of either side, and those of visit.
+// Preview visits the keys that Import would change now, those of each tenant in order. It writes
+// nothing. It returns the errors with which Import would refuse to begin, those of either side, and
+// those of visit.
 func Preview(ctx context.Context, o Options, visit func(Difference) error) error {
-	if err := o.complete(); err != nil {
+	all, err := newJobs(ctx, &o)
+	if err != nil {
 		return err
 	}
-	j := newJob(&o)
-	at, _, err := j.inspect(ctx, o.Overwrite)
+	return all.inTurn(ctx, func(j *job, ctx context.Context) error { return j.preview(ctx, visit) })
+}
+
+func (j *job) preview(ctx context.Context, visit func(Difference) error) error {
+	at, _, err := j.inspect(ctx)
 	if err != nil {
 		return err
 	}

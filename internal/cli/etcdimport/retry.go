@@ -81,7 +81,8 @@ var (
 	finalErrors = []error{
 		kv.ErrInvalid, kv.ErrTooLarge, kv.ErrTooManyOps, kv.ErrDuplicateKey, kv.ErrKeyNotFound,
 		kv.ErrCompacted, kv.ErrFutureRevision, kv.ErrLeaseNotFound, kv.ErrLeaseExists,
-		kv.ErrLeaseTTLTooLarge, kv.ErrCorrupt, kv.ErrPermissionDenied,
+		kv.ErrLeaseTTLTooLarge, kv.ErrCorrupt, kv.ErrPermissionDenied, kv.ErrTenantNotFound,
+		kv.ErrTenantLost,
 	}
 	finalCodes = []codes.Code{
 		codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated,

@@ -25,13 +25,13 @@ func (t *target) reach(ctx context.Context, rev kv.Revision) error {
 // passSource raises the target's revision above any that clients may have seen at the
 // source. If the target holds only the import, it also compacts those revisions, so that
 // such clients relist.
-func (j *job) passSource(ctx context.Context, overwrite bool) error {
+func (j *job) passSource(ctx context.Context) error {
 	at, err := j.currentHead(ctx)
 	if err != nil {
 		return err
 	}
 	t, began := j.target, at.revision
-	if overwrite { // the history has what was overwritten, unless the target had never been written
+	if j.overwrite { // the history has what was overwritten, unless the target was never written
 		began = min(began, kv.FirstRevision+1)
 	}
 	isNew, err := t.isNew(ctx, began)
@@ -66,15 +66,8 @@ func (t *target) isNew(ctx context.Context, began kv.Revision) (bool, error) {
 	if err != nil || len(own) == 0 || own[0].CreateRevision > began {
 		return false, err
 	}
-	var outside []kv.Range
-	if len(t.keys.Start) > 0 {
-		outside = append(outside, kv.Range{Start: []byte{0}, End: t.keys.Start})
-	}
-	if t.keys.End != nil {
-		outside = append(outside, kv.Range{Start: t.keys.End})
-	}
 	isOther := func(k kv.KeyValue) bool { return !bytes.Equal(k.Key, t.markKey) }
-	for _, keys := range outside {
+	for _, keys := range outside(kv.PrefixRange(t.home), t.keys) {
 		if found, err := t.firstKeys(ctx, keys); err != nil || slices.ContainsFunc(found, isOther) {
 			return false, err
 		}

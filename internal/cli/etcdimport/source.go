@@ -19,6 +19,7 @@ import (
 type source struct {
 	client *clientv3.Client
 	keys   kv.Range
+	*part
 	*retrier
 }
 
@@ -88,7 +89,7 @@ func (s *source) scan(
 				return
 			}
 			for _, k := range p.kvs {
-				if !isMark(k.Key) && !yield(etcdclient.KeyValue(k), nil) {
+				if !s.skips(k.Key) && !yield(etcdclient.KeyValue(k), nil) {
 					return
 				}
 			}

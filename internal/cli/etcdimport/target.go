@@ -19,6 +19,7 @@ type target struct {
 	keys    kv.Range
 	limits  kv.Limits
 	markKey []byte
+	*part
 	*retrier
 
 	// mark is the stored checkpoint, and markRevision its mod revision, which fences all
@@ -32,10 +33,10 @@ type target struct {
 	lease kv.LeaseID
 }
 
-func newTarget(o *Options, keys kv.Range, p *retrier) *target {
+func newTarget(o *Options, of *part, p *retrier) *target {
 	return &target{
-		store: o.To, keys: keys, limits: o.Limits, markKey: MarkKey(o.Prefix), retrier: p,
-		by: rand.Uint64(),
+		store: o.To, keys: kv.PrefixRange(of.prefix), limits: o.Limits, part: of, retrier: p,
+		markKey: slices.Concat(of.home, MarkKey(of.prefix)), by: rand.Uint64(),
 	}
 }
 
@@ -83,7 +84,7 @@ func (t *target) scan(ctx context.Context, after []byte) iter.Seq2[kv.KeyValue, 
 				return
 			}
 			for i := range resp.KVs {
-				if !isMark(resp.KVs[i].Key) && !yield(resp.KVs[i], nil) {
+				if !t.skips(resp.KVs[i].Key) && !yield(resp.KVs[i], nil) {
 					return
 				}
 			}

@@ -1,6 +1,7 @@
 package tenancy
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,19 @@ type Action struct {
 	Kind   Kind
 	Shard  kv.ShardID
 	Prefix string
+}
+
+// String says what the action is to do.
+func (a Action) String() string {
+	switch a.Kind {
+	case Clear:
+		return fmt.Sprintf("delete the default tenant's old copy of %q", a.Prefix)
+	case Release:
+		return fmt.Sprintf("remove the unused tenant of %q", a.Prefix)
+	case Claim:
+		return fmt.Sprintf("make a tenant of %q", a.Prefix)
+	}
+	return "move the tenants into the catalog"
 }
 
 // Step returns the actions that are due. An import bars a downgrade, so it is due only before

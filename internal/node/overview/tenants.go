@@ -65,6 +65,9 @@ func (t *View) diagnoseTenants(answers []Answer) {
 			"reached. Raise it with miruvor tenant set, or delete keys and compact. Then run "+
 			"miruvor alarm disarm --tenant NAME.", t.nameShards(full)))
 	}
+	for i := range answers {
+		t.Warnings = append(t.Warnings, answers[i].Status.Tenants.Failures...)
+	}
 	if lost := newestTenants(answers).Lost; len(lost) > 0 {
 		t.report("the keys of %s are lost: run miruvor tenant restore, or miruvor tenant delete",
 			placement.NameTenants(lost, shardsNamedMax))
