@@ -35,8 +35,14 @@ type Store struct {
 	progress  progress
 }
 
-// New returns the Store of a node. The caller then calls Run.
-func New(n Node, cfg Config) *Store { return &Store{Node: n, cfg: cfg} }
+// New returns the Store of a tenant. The caller then calls Run, or ModeChanged for a TenantNode.
+func New(n Node, cfg Config) *Store {
+	s := &Store{Node: n, cfg: cfg}
+	if t, ok := n.(TenantNode); ok && t.Shard() != kv.DefaultTenant {
+		s.tenant = &tenant{TenantNode: t}
+	}
+	return s
+}
 
 // Range implements kv.Store. A fenced cluster refuses to read the current keys, since the cluster
 // that has taken over may have changed them.

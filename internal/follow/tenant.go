@@ -29,11 +29,6 @@ type tenant struct {
 	wakes atomic.Int64
 }
 
-// NewTenant returns the Store of a tenant. The caller calls ModeChanged instead of Run.
-func NewTenant(n TenantNode, cfg Config) *Store {
-	return &Store{Node: n, cfg: cfg, tenant: &tenant{TenantNode: n}}
-}
-
 // tenantMagic is the upper half of each tenant's cluster ID.
 const tenantMagic = 0x7e4a47fe
 

@@ -54,20 +54,20 @@ type hostCalls interface {
 	Fence(ctx context.Context, shard kv.ShardID, f wire.Fence) error
 }
 
-// startFollowing puts a follow.Store before the node and each tenant, and runs them until
+// startFollowing puts a follow.Store before each tenant, the default one too, and runs them until
 // s.stopFollowing is called.
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {
 	ctx, cancel := context.WithCancel(context.Background())
-	store := follow.New(s.node, s.clusterConfig(c))
 	copies := make(chan struct{}, copiesMax)
 	tenants := &tenantStores{
-		TenantAdmin: s.node, node: s.node, cluster: store, ctx: ctx,
-		configure: func(t *node.Tenant) follow.Config { return s.tenantConfig(c, t, copies) },
+		TenantAdmin: s.node, node: s.node, ctx: ctx,
+		configure: func(t follow.Node, id kv.ShardID) follow.Config {
+			return s.followConfig(c, t, id, copies)
+		},
 	}
+	store := tenants.of(s.node, kv.DefaultTenant).Store
 	registry.MustRegister(store, tenants)
-	s.node.Answer(forwardedTopic, func(query []byte) []byte {
-		return answerForwarded(query, store, tenants)
-	})
+	s.node.Answer(forwardedTopic, tenants.answerForwarded)
 	s.node.Answer(followingTopic, tenants.answerReports)
 	s.node.OnStatus(store.CompleteStatus)
 	var running sync.WaitGroup
@@ -90,65 +90,54 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 // copiesMax is how many tenants copy their sources on one node at a time.
 const copiesMax = 2
 
-func (s *Server) clusterConfig(c *config.Resolved) follow.Config {
-	cfg := s.followConfig(c, s.node, kv.DefaultTenant)
-	cfg.Endpoints = c.Source.Endpoints
-	cfg.Dial = func(to follow.Address) (follow.Source, error) {
-		source := c.Source
-		source.Endpoints, source.Temp = to.Endpoints, snapshotDir(&c.Node)
-		return etcdclient.New(source)
-	}
-	return cfg
-}
-
-func (s *Server) tenantConfig(
-	c *config.Resolved, t *node.Tenant, copies chan struct{},
+// followConfig returns the configuration of a tenant's Store. The default tenant has its source in
+// the node's settings, and the others in their records.
+func (s *Server) followConfig(
+	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{},
 ) follow.Config {
-	cfg := s.followConfig(c, t, t.Shard())
-	cfg.Log, cfg.Copies = cfg.Log.With("tenant", t.Name()), copies
+	cfg := follow.Config{
+		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
+		Runtime: sched.RealTime{}, Log: c.Node.Logger, Endpoints: c.Source.Endpoints,
+	}
+	file := "before-start-over"
+	optionsOf := func(to follow.Address) (etcdclient.Options, error) {
+		source := c.Source
+		source.Endpoints = to.Endpoints
+		return source, nil
+	}
+	if named, ok := t.(*node.Tenant); ok {
+		cfg.Log, cfg.Copies, cfg.Endpoints = cfg.Log.With("tenant", named.Name()), copies, nil
+		file, optionsOf = fmt.Sprintf("%s-shard-%d", file, uint64(id)), etcdclient.OptionsOf
+	}
 	cfg.Dial = func(to follow.Address) (follow.Source, error) {
-		source, err := etcdclient.OptionsOf(to)
+		source, err := optionsOf(to)
 		if err != nil {
 			return nil, err
 		}
 		source.Temp = snapshotDir(&c.Node)
 		return etcdclient.New(source)
 	}
-	return cfg
-}
-
-// followConfig returns what is alike for the cluster and its tenants.
-func (s *Server) followConfig(c *config.Resolved, t kv.Tenant, id kv.ShardID) follow.Config {
-	return follow.Config{
-		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
-		Runtime: sched.RealTime{}, Log: c.Node.Logger,
-		Forwarded: func(ctx context.Context, after kv.Revision) []kv.Revision {
-			return s.askForwarded(ctx, id, after)
-		},
-		Save: func(ctx context.Context) (string, error) {
-			name := "before-start-over"
-			if id.IsTenant() {
-				name = fmt.Sprintf("%s-shard-%d", name, uint64(id))
-			}
-			path, err := saveSnapshot(ctx, t, cmp.Or(snapshotDir(&c.Node), os.TempDir()), name)
-			return path + " on " + c.Node.Name, err
-		},
+	cfg.Forwarded = func(ctx context.Context, after kv.Revision) []kv.Revision {
+		return s.askForwarded(ctx, id, after)
 	}
+	cfg.Save = func(ctx context.Context) (string, error) {
+		path, err := saveSnapshot(ctx, t, cmp.Or(snapshotDir(&c.Node), os.TempDir()), file)
+		return path + " on " + c.Node.Name, err
+	}
+	return cfg
 }
 
 // The query of forwardedTopic is a revision and a tenant.
 const forwardedTopic = "forwarded"
 
-func answerForwarded(query []byte, store *follow.Store, tenants *tenantStores) []byte {
+func (all *tenantStores) answerForwarded(query []byte) []byte {
 	after, n := binary.Varint(query)
-	if id, _ := binary.Uvarint(query[max(n, 0):]); id != 0 {
-		t, ok := tenants.byShard.Load(kv.ShardID(id))
-		if !ok {
-			return nil
-		}
-		store = t.(*tenantStore).Store
+	id, _ := binary.Uvarint(query[max(n, 0):])
+	t, ok := all.byShard.Load(kv.ShardID(id))
+	if !ok {
+		return nil
 	}
-	answer, _ := json.Marshal(store.Forwarded(kv.Revision(after))) // numbers can't fail
+	answer, _ := json.Marshal(t.(*tenantStore).Forwarded(kv.Revision(after))) // numbers can't fail
 	return answer
 }
 

@@ -18,10 +18,8 @@ import (
 type tenantStores struct {
 	kv.TenantAdmin
 	node *node.Node
-	// cluster is the Store of the default tenant.
-	cluster *follow.Store
 	// configure returns the configuration of a Store, but for Go.
-	configure func(*node.Tenant) follow.Config
+	configure func(follow.Node, kv.ShardID) follow.Config
 	// byShard maps a kv.ShardID to its *tenantStore.
 	byShard sync.Map
 
@@ -48,22 +46,19 @@ func (all *tenantStores) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, 
 
 // Follower returns the Store of a tenant.
 func (all *tenantStores) Follower(ctx context.Context, id kv.ShardID) (*follow.Store, error) {
-	if id == kv.DefaultTenant {
-		return all.cluster, nil
-	}
 	t, err := all.node.Tenant(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return all.of(t.(*node.Tenant)).Store, nil
+	return all.of(t.(follow.Node), id).Store, nil
 }
 
-func (all *tenantStores) of(t *node.Tenant) *tenantStore {
-	if known, ok := all.byShard.Load(t.Shard()); ok {
+func (all *tenantStores) of(t follow.Node, id kv.ShardID) *tenantStore {
+	if known, ok := all.byShard.Load(id); ok {
 		return known.(*tenantStore)
 	}
 	ctx, cancel := context.WithCancel(all.ctx)
-	cfg := all.configure(t)
+	cfg := all.configure(t, id)
 	cfg.Go = func(run func(context.Context)) {
 		all.mu.Lock()
 		defer all.mu.Unlock()
@@ -71,26 +66,28 @@ func (all *tenantStores) of(t *node.Tenant) *tenantStore {
 			all.running.Go(func() { run(ctx) })
 		}
 	}
-	store := &tenantStore{follow.NewTenant(t, cfg), cancel}
-	first, lost := all.byShard.LoadOrStore(t.Shard(), store)
-	if lost || t.Name() == "" { // run may have missed the removal
+	store := &tenantStore{follow.New(t, cfg), cancel}
+	first, lost := all.byShard.LoadOrStore(id, store)
+	if lost || all.node.ShardMap().HasRemoved(id) { // run may have missed the removal
 		cancel()
 	}
 	return first.(*tenantStore)
 }
 
-// each yields the stores that exist.
+// each yields the stores that exist, but for that of the default tenant, which is the cluster's.
 func (all *tenantStores) each(yield func(kv.ShardID, *tenantStore) bool) {
-	all.byShard.Range(func(id, s any) bool { return yield(id.(kv.ShardID), s.(*tenantStore)) })
+	all.byShard.Range(func(id, s any) bool {
+		return id == kv.DefaultTenant || yield(id.(kv.ShardID), s.(*tenantStore))
+	})
 }
 
 // run tells the stores of new modes, and ends those of removed tenants, until the server stops.
 func (all *tenantStores) run() {
 	for all.ctx.Err() == nil {
 		tenants, changed := all.node.Tenants()
-		for _, t := range tenants {
+		for id, t := range tenants {
 			if _, epoch := t.Mode(); epoch > 0 {
-				all.of(t).ModeChanged()
+				all.of(t, id).ModeChanged()
 			}
 		}
 		for id, store := range all.each {

@@ -98,7 +98,7 @@ func (c *cluster) start(n *sim.Node) {
 	if c.tenant.IsTenant() {
 		p.copies = make(chan struct{}, 1)
 		cfg.Go, cfg.Copies = p.runLoops, p.copies
-		p.store = follow.NewTenant(p, cfg)
+		p.store = follow.New(p, cfg)
 	} else {
 		if c.source != nil {
 			cfg.Endpoints = []string{c.source.name}

@@ -49,7 +49,7 @@ func (h *host) in(tenant kv.ShardID, routed uint64) *process {
 	p := *h.process
 	p.tenant, p.routed, p.heard = tenant, routed, worker.TenantMode{}
 	if tenant.IsTenant() {
-		p.store = follow.NewTenant(&p, follow.Config{
+		p.store = follow.New(&p, follow.Config{
 			RequestTimeout: requestTimeout, Runtime: h.w, Log: slog.New(slog.DiscardHandler),
 		})
 	}
