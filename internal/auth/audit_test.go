@@ -97,7 +97,7 @@ func TestEveryCallIsLogged(t *testing.T) {
 // unlogged has the methods of Keeper that write no line of their own.
 var unlogged = []string{
 	"KnownRevision", // a metric
-	"Close", "Open", "HasAuditLog",
+	"Close", "Open", "HasAuditLog", "CompleteStatus",
 	"State",       // everybody may know whether authentication is enabled
 	"RequireUser", // a part of calls that are logged
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",

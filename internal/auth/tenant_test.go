@@ -13,7 +13,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
@@ -31,6 +33,22 @@ type mortalHost struct {
 	*fakehost.Host
 	steps  atomic.Int64
 	cutOff atomic.Bool
+	// leaderless shards take no fence, and an upgrading cluster has no catalog.
+	leaderless, upgrading atomic.Bool
+}
+
+func (m *mortalHost) Fence(context.Context, kv.ShardID, wire.Fence) error {
+	if m.leaderless.Load() {
+		return kv.ErrNoLeader
+	}
+	return nil
+}
+
+func (m *mortalHost) Support() feature.Support {
+	if m.upgrading.Load() {
+		return feature.All(feature.Catalog.Level() - 1)
+	}
+	return m.Host.Support()
 }
 
 // Standing leaves the leader's work to the other node.
