@@ -1,49 +1,26 @@
 package nodetest
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 var upgradeFrom = flag.String("upgrade-from", "",
 	"the commit from which the tests of upgrades begin, such as 26596b8")
 
-// buildRelease builds the program of a commit of this repository, and keeps it in the user's cache.
+// buildRelease returns the program of a commit of this repository.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
 	if commit == "" {
 		t.Skip("compiles an earlier release, so it needs -upgrade-from")
 	}
-	run := func(dir string, input []byte, args ...string) []byte {
-		var problems bytes.Buffer
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir, cmd.Stdin, cmd.Stderr = dir, bytes.NewReader(input), &problems
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, &problems)
-		}
-		return out
-	}
-	cache, err := os.UserCacheDir()
+	program, err := processes.BuildRelease(t.Context(), commit)
 	if err != nil {
-		cache = t.TempDir()
-	}
-	hash := string(bytes.TrimSpace(run(".", nil, "git", "rev-parse", commit+"^{commit}")))
-	program := filepath.Join(cache, "miruvor-releases", hash, "miruvor")
-	if _, err := os.Stat(program); err == nil {
-		return program
-	}
-	source, built := t.TempDir(), fmt.Sprint(program, ".", os.Getpid())
-	run(source, run("../../..", nil, "git", "archive", hash), "tar", "-x")
-	run(source, nil, "go", "build", "-buildvcs=false", "-o", built, ".")
-	if err := os.Rename(built, program); err != nil {
 		t.Fatal(err)
 	}
 	return program
