@@ -113,6 +113,7 @@ var floors = map[string]int{
 	"internal/testing/scenarios": 18, // schedules on simulated clusters; bugs of other systems
 	"sim":                        17, // whole clusters in virtual time
 	"nemesis":                    17, // clusters of real processes under a schedule of faults
+	"nemesis/operator":           17, // the guides' procedures, with every pair of features
 	".":                          17, // main
 }
 
