@@ -130,9 +130,9 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if len(t.Prefix) > 0 && !req.Puts() && resp.Wrote() &&
+	if len(t.Prefix) > 0 && !req.Puts() && !mvcc.ReadOnly(&req) &&
 		slices.Contains(g.latest().demand().Unused, t.Shard) {
-		g.hurry(ctx, []string{string(t.Prefix)}) // that may have been its last key
+		g.hurry(ctx, []string{string(t.Prefix)}) // its last key may be gone
 	}
 	return resp, nil
 }

@@ -26,7 +26,8 @@ type guardedWatches struct {
 	mu    sync.Mutex
 	spans map[kv.WatchID]kv.Range
 	// user is the owner of the watches, nil if authentication was disabled.
-	user *User
+	user    *User
+	retired retiredEvents
 	// refused is why the stream has ended.
 	refused error
 	// held is a response that awaits its permission check. Only Next uses it.
@@ -80,8 +81,11 @@ func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	case t.Shard != w.tenant.Shard:
 		return 0, errTenantChanged
 	}
-	if req.From, err = firstEvent(has.retired(t), &req); err != nil {
-		return 0, err
+	if retired := has.retired(t); retired != nil {
+		w.mu.Lock()
+		w.retired = retiredEvents{retired, retired.Floor(kv.Range{})}
+		req.From = w.retired.from(&req)
+		w.mu.Unlock()
 	}
 	id, err := w.WatchStream.Add(req)
 	if err != nil {
@@ -127,6 +131,10 @@ func (w *guardedWatches) Next(ctx context.Context) (kv.WatchResponse, error) {
 	}
 	resp := *w.held
 	w.held = nil
+	if floor := w.retired.compacted(resp.Events); floor != 0 {
+		w.WatchStream.Remove(resp.ID)
+		resp = kv.WatchResponse{ID: resp.ID, Revision: resp.Revision, Compacted: floor}
+	}
 	return resp, nil
 }
 

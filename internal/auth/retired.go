@@ -23,15 +23,29 @@ func mayReadAt(u *User, r *rights, keys kv.Range, at kv.Revision) error {
 	return mvcc.CheckFloor(at, r.retired(owner).Floor(keys))
 }
 
-// firstEvent returns the revision from which a watch gets events, or kv.ErrCompacted. Those at the
-// floor may be the deletions of a removed tenant's keys.
-func firstEvent(retired placement.Retired, req *kv.WatchRequest) (kv.Revision, error) {
-	floor := retired.Floor(req.Range)
-	switch {
-	case floor == 0:
-		return req.From, nil
-	case req.From == floor && retired.Hides(req.Range, floor):
-		return floor + 1, nil
+// retiredEvents keeps a stream of watches from retired history.
+type retiredEvents struct {
+	retired placement.Retired
+	// last is the highest floor.
+	last kv.Revision
+}
+
+// from returns the first revision of a watch. At the floor, which a read may name, it skips the
+// deletion of the removed tenant's keys.
+func (e retiredEvents) from(req *kv.WatchRequest) kv.Revision {
+	if req.From == e.retired.Floor(req.Range) && e.retired.Hides(req.Range, req.From) {
+		return req.From + 1
 	}
-	return req.From, mvcc.CheckFloor(req.From, floor+1)
+	return req.From
+}
+
+// compacted returns the revision from which a watch can resume if an event is retired, or else 0.
+func (e retiredEvents) compacted(events []kv.Event) kv.Revision {
+	for i := 0; i < len(events) && events[i].KV.ModRevision <= e.last; i++ {
+		v := &events[i].KV
+		if floor := e.retired.Floor(kv.PointRange(v.Key)); v.ModRevision <= floor {
+			return floor + 1
+		}
+	}
+	return 0
 }

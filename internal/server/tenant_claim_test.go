@@ -137,7 +137,7 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 		if r, err := pb.NewKVClient(l.conn).Range(next, old); status.Code(err) != codes.OutOfRange {
 			t.Errorf("a range in %s: %v, %v", where, r, err)
 		}
-		if r := watch(2); !r.Canceled {
+		if r := watch(2); r.CompactRevision < 4 {
 			t.Errorf("an old watch in %s: %v", where, r)
 		}
 		if r := watch(4); len(r.Events) != 1 || string(r.Events[0].Kv.Key) != "/a/new" {

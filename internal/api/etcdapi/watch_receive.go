@@ -154,8 +154,6 @@ func (r *watchReceiver) refuse(err error) error {
 		return r.reject(err)
 	case errors.Is(err, kv.ErrPermissionDenied), errors.Is(err, kv.ErrUnauthenticated):
 		return r.reject(toEtcdError(err))
-	case errors.Is(err, kv.ErrCompacted):
-		return r.reject(rpctypes.ErrCompacted)
 	}
 	return err
 }
