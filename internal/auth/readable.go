@@ -45,6 +45,9 @@ func (k *Keeper) admitParts(ctx context.Context, keys kv.Range) (Readable, error
 	var reads kv.TxnRequest
 	var has *rights
 	t, err := k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
+		if first, second := r.view.catalog.Owners(keys); r.root && first != second {
+			sessionOf(ctx).inDefault.Store(true) // OmittedTenants has the others
+		}
 		refused, own := mayRead(u, r, keys), kv.RangeSet(r.read).Intersect(keys)
 		if refused != nil && !r.outdated && len(own) > 0 {
 			readable, refused = Readable{Parts: own, Restricted: true}, nil

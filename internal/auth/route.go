@@ -125,7 +125,7 @@ func (r *rights) routeByKeys(chosen *Tenant, q target) (*Tenant, error) {
 // enter routes a call, and binds its request to the tenant.
 func (r *rights) enter(ctx context.Context, u *User, q target) (*Tenant, error) {
 	s := sessionOf(ctx)
-	t, err := r.route(u, s.credentials().Tenant, q)
+	t, err := r.route(u, s.asked(), q)
 	if err != nil {
 		return nil, err
 	}

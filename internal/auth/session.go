@@ -32,6 +32,8 @@ type session struct {
 	boundBy atomic.Uint64
 	// cluster is the cluster ID of that tenant, 0 for the default tenant.
 	cluster atomic.Uint64
+	// inDefault serves a range of several tenants with the keys of the default one.
+	inDefault atomic.Bool
 	// parent is the session that this one was forked from, if any.
 	parent *session
 	// tokenAccepted is set in the root, once the token has been found valid.
@@ -56,6 +58,14 @@ func (s *session) credentials() Credentials {
 		return Credentials{}
 	}
 	return s.Credentials
+}
+
+// asked returns the tenant that a request has chosen, if any.
+func (s *session) asked() string {
+	if s != nil && s.inDefault.Load() {
+		return cmp.Or(s.Tenant, DefaultTenant)
+	}
+	return s.credentials().Tenant
 }
 
 // tenant returns nil before the first call.
