@@ -206,9 +206,7 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	progress := newImportProgress(cmd.ErrOrStderr())
 	o := m.options
 	o.From, o.To, o.Prefix = from, target, prefix
-	if m.signIn.tenant != auth.DefaultTenant {
-		o.Catalog = target
-	}
+	o.Catalog, o.OnlyDefault = target, m.signIn.tenant == auth.DefaultTenant
 	o.RequestTimeout = m.timeout
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
 	if m.dryRun {

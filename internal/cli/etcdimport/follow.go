@@ -231,7 +231,11 @@ func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 	if err := f.copier.revokeEnded(ctx, f.progress.Position); err != nil {
 		return false, err
 	}
-	return f.untilIdle > 0 && f.progress.Lag() == 0 && time.Since(f.lastChange) >= f.untilIdle, nil
+	var idleAt kv.Revision
+	if f.untilIdle > 0 && f.progress.Lag() == 0 && time.Since(f.lastChange) >= f.untilIdle {
+		idleAt = f.progress.Head
+	}
+	return f.team.mayEnd(f.job, idleAt), nil
 }
 
 // groupBytesGoal is the size at which a group is large enough.

@@ -19,10 +19,7 @@ func Import(ctx context.Context, o Options) (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	if err = all[1:].inTurn(ctx, (*job).check); err == nil { // a refusal should leave no mark
-		err = all.inTurn(ctx, (*job).begin)
-	}
-	if err != nil {
+	if err := all.begin(ctx); err != nil {
 		return all[0].summary, err
 	}
 	if err = all.run(ctx, &o); err == nil {
@@ -46,30 +43,13 @@ func newJobs(ctx context.Context, o *Options) (jobs, error) {
 	if err != nil {
 		return nil, fmt.Errorf("target: %w", err)
 	}
-	all, reports := make(jobs, len(parts)), make([]Progress, len(parts))
-	var mu sync.Mutex
+	all := make(jobs, len(parts))
+	t := &team{options: o, reports: map[*job]Progress{}, idleAt: map[*job]kv.Revision{}}
 	for i := range parts {
-		all[i] = newJob(o, &parts[i], func(p Progress) {
-			mu.Lock()
-			defer mu.Unlock()
-			reports[i] = p
-			o.Progress(sumProgress(p.Phase, reports))
-		})
+		all[i] = newJob(o, &parts[i], t)
+		t.idleAt[all[i]] = 0
 	}
 	return all, nil
-}
-
-// sumProgress joins the reports of a phase. The default tenant's total includes the others.
-func sumProgress(of Phase, reports []Progress) Progress {
-	sum := Progress{Phase: of, Position: kv.RevisionMax}
-	for _, p := range reports {
-		if p.Phase == of {
-			sum.Keys, sum.Bytes = sum.Keys+p.Keys, sum.Bytes+p.Bytes
-			sum.Total, sum.Head = max(sum.Total, p.Total), max(sum.Head, p.Head)
-			sum.Position = min(sum.Position, p.Position)
-		}
-	}
-	return sum
 }
 
 // inTurn runs a phase of one job after the other.
@@ -98,6 +78,24 @@ func (all jobs) atOnce(ctx context.Context, p phase) error {
 	return context.Cause(ctx)
 }
 
+// begin writes or takes over the marks. The first job's stands for the whole import. Without it,
+// the others are left from a finished or abandoned one, and give no right to replace keys.
+func (all jobs) begin(ctx context.Context) error {
+	if rest := all[1:]; len(rest) > 0 {
+		found, err := all[0].target.load(ctx)
+		if err == nil && !found {
+			err = rest.inTurn(ctx, (*job).dropMark)
+		}
+		if err == nil { // a refusal should leave no mark
+			err = rest.inTurn(ctx, (*job).check)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return all.inTurn(ctx, (*job).begin)
+}
+
 // run runs the phases between the first marks and their deletion, and keeps the leases alive.
 func (all jobs) run(ctx context.Context, o *Options) error {
 	keeping, stop := context.WithCancel(ctx)
@@ -119,6 +117,9 @@ func (all jobs) run(ctx context.Context, o *Options) error {
 	}
 	if err == nil {
 		err = all.inTurn(ctx, (*job).pollLeases)
+	}
+	if err == nil {
+		err = all[1:].inTurn(ctx, (*job).warnOfSharedLeases)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
@@ -23,19 +24,19 @@ type job struct {
 	logger    *slog.Logger
 	untilIdle time.Duration
 	retryFor  time.Duration
-	report    func(Progress)
+	team      *team
 	progress  Progress
 	summary   Summary
 }
 
-func newJob(o *Options, of *part, report func(Progress)) *job {
+func newJob(o *Options, of *part, team *team) *job {
 	keys := kv.PrefixRange(of.prefix)
 	p := &retrier{each: o.RequestTimeout, total: o.RetryFor, logger: o.Logger}
 	s := &source{client: o.From, keys: keys, part: of, retrier: p}
 	return &job{
 		part: of, follows: o.Follow, overwrite: o.Overwrite && !of.implied,
 		source: s, target: newTarget(o, of, p), copier: newLeaseCopier(o, s, p), logger: o.Logger,
-		untilIdle: o.UntilIdle, retryFor: o.RetryFor, report: report,
+		untilIdle: o.UntilIdle, retryFor: o.RetryFor, team: team,
 	}
 }
 
@@ -48,7 +49,7 @@ func (j *job) do(ctx context.Context, p phase) error {
 	return err
 }
 
-func (j *job) reportProgress() { j.report(j.progress) }
+func (j *job) reportProgress() { j.team.report(j) }
 
 // beginAttempts limits the tries at taking over a mark. A late write of a killed import
 // may change it once.
@@ -140,8 +141,8 @@ func (j *job) refuse(ctx context.Context, found bool, unreadable error) error {
 	case err != nil:
 		return fmt.Errorf("target: %w", err)
 	case !empty && j.implied:
-		return kv.Invalid("it has keys, which an import replaces only with --tenant and " +
-			"--overwrite; choose others with --prefix or --tenant default")
+		return kv.Invalid("it is not empty, and only --tenant with --overwrite replaces its " +
+			"keys; choose others with --prefix or --tenant default")
 	case !empty:
 		return fmt.Errorf("%w in the range %v", ErrNotEmpty, j.target.keys)
 	}
@@ -209,3 +210,24 @@ func (j *job) pollLeases(ctx context.Context) error {
 }
 
 func (j *job) finish(ctx context.Context) error { return j.target.finish(ctx) }
+
+func (j *job) dropMark(ctx context.Context) error {
+	if found, err := j.target.load(ctx); !found {
+		return err
+	}
+	return j.finish(ctx)
+}
+
+// warnOfSharedLeases names the job's leases that also have other keys. A holder renews only the
+// copy in its own tenant.
+func (j *job) warnOfSharedLeases(ctx context.Context) error {
+	isOutside := func(key []byte) bool { return !j.source.keys.Contains(key) }
+	return each(j.copier.ids(), func(id kv.LeaseID) error {
+		keys, err := j.source.leaseKeys(ctx, id)
+		if slices.ContainsFunc(keys, isOutside) {
+			j.logger.Warn("a lease has keys in several tenants, and must be renewed in each",
+				"lease", int64(id), "tenant", j.tenant)
+		}
+		return err
+	})
+}

@@ -315,6 +315,13 @@ func (k *leaseCopier) renewAll(ctx context.Context) {
 	k.renew(ctx, time.Now())
 }
 
+// ids returns the leases that have a copy.
+func (k *leaseCopier) ids() []kv.LeaseID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Collect(maps.Keys(k.leases))
+}
+
 // count returns the number of copied leases.
 func (k *leaseCopier) count() int64 {
 	k.mu.Lock()

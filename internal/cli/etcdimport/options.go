@@ -19,6 +19,8 @@ type Options struct {
 	To kv.Store
 	// Catalog has the tenants of To. With nil, all keys go to the tenant that To reaches.
 	Catalog Catalog
+	// OnlyDefault leaves out the keys under the prefixes of tenants.
+	OnlyDefault bool
 	// Prefix is the prefix of the keys to import; empty for all.
 	Prefix []byte
 	// Follow continues with the changes of the source, until the context ends.

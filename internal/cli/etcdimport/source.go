@@ -180,11 +180,9 @@ func (s *source) granted(ctx context.Context, id kv.LeaseID) (ttl int64, err err
 	return ttl, err
 }
 
-// heldKeys reports whether the lease has a key to import that was last written at or
-// before a revision.
-func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (bool, error) {
-	var keys [][]byte
-	err := s.retry(ctx, fmt.Sprintf("keys of lease %d of the source", id),
+// leaseKeys returns all keys of a lease.
+func (s *source) leaseKeys(ctx context.Context, id kv.LeaseID) (keys [][]byte, err error) {
+	err = s.retry(ctx, fmt.Sprintf("keys of lease %d of the source", id),
 		func(ctx context.Context) error {
 			resp, err := s.client.TimeToLive(ctx, clientv3.LeaseID(id),
 				clientv3.WithAttachedKeys())
@@ -193,6 +191,13 @@ func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (b
 			}
 			return err
 		})
+	return keys, err
+}
+
+// heldKeys reports whether the lease has a key to import that was last written at or
+// before a revision.
+func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (bool, error) {
+	keys, err := s.leaseKeys(ctx, id)
 	for _, key := range keys {
 		if err != nil {
 			break

@@ -34,9 +34,13 @@ type target struct {
 }
 
 func newTarget(o *Options, of *part, p *retrier) *target {
+	name := of.prefix
+	if of.implied { // an import that names the tenant must not take this mark for its own
+		name = o.Prefix
+	}
 	return &target{
 		store: o.To, keys: kv.PrefixRange(of.prefix), limits: o.Limits, part: of, retrier: p,
-		markKey: slices.Concat(of.home, MarkKey(of.prefix)), by: rand.Uint64(),
+		markKey: slices.Concat(of.home, MarkKey(name)), by: rand.Uint64(),
 	}
 }
 

@@ -63,7 +63,15 @@ func findParts(ctx context.Context, o *Options) ([]part, error) {
 	if errors.Is(err, kv.ErrPermissionDenied) { // the target refuses keys of tenants
 		return whole, nil
 	}
-	return divide(o.Prefix, tenants), err
+	parts := divide(o.Prefix, tenants)
+	switch {
+	case o.OnlyDefault && parts[0].home != nil:
+		return nil, kv.Invalid("these keys belong to the tenant %q", parts[0].tenant)
+	case o.OnlyDefault && len(parts) > 1:
+		o.Logger.Warn("keys under the prefixes of tenants are left out", "tenants", len(parts)-1)
+		return parts[:1], nil
+	}
+	return parts, err
 }
 
 // confine returns the part for the caller's tenant, unless the source has keys that it can't take.
