@@ -90,14 +90,3 @@ func TestUserReachesNoLaterTenantOfTheName(t *testing.T) {
 		h.is(h.put("t", "a"), kv.ErrPermissionDenied)
 	})
 }
-
-func TestClaimsAtAPointInTime(t *testing.T) {
-	claims := []auth.Tenant{{Name: "a", Claimed: 5}}
-	later := auth.Tables{Tenants: claims, Users: []auth.User{{Name: "u", Tenant: "a"}}}
-	if got := later.WithClaimsBefore(5, claims); len(got.Tenants) > 0 || got.Users[0].Tenant != "" {
-		t.Errorf("before the claim: %+v", got)
-	}
-	if got := (auth.Tables{}).WithClaimsBefore(6, claims); len(got.Tenants) != 1 {
-		t.Errorf("after the claim: %+v", got)
-	}
-}

@@ -58,22 +58,15 @@ func (t Tables) WithOnly(hasShard func(kv.ShardID) bool) *Tables {
 	return &t
 }
 
-// WithClaimsBefore returns the tables for the default tenant's keys at a revision. Of some tenants
-// it lists those that had taken their keys by then, whose prefixes would otherwise seem empty. The
-// users of the others return to the default tenant.
-func (t Tables) WithClaimsBefore(at kv.Revision, claims []Tenant) *Tables {
-	t.Tenants, t.Users = slices.Clone(t.Tenants), slices.Clone(t.Users)
-	for _, c := range claims {
-		switch i, listed := t.findTenant(c.Name); {
-		case c.Claimed < at && !listed:
-			t.Tenants = slices.Insert(t.Tenants, i, c)
-		case c.Claimed >= at && listed:
-			t.Tenants = slices.Delete(t.Tenants, i, i+1)
-			for j := range t.Users {
-				if t.Users[j].Tenant == c.Name {
-					t.Users[j].Tenant = ""
-				}
-			}
+// BeforeClaim returns the tables without a tenant, whose users return to the default one.
+func (t Tables) BeforeClaim(tenant string) *Tables {
+	t.Tenants = slices.DeleteFunc(slices.Clone(t.Tenants), func(e Tenant) bool {
+		return e.Name == tenant
+	})
+	t.Users = slices.Clone(t.Users)
+	for i := range t.Users {
+		if t.Users[i].Tenant == tenant {
+			t.Users[i].Tenant = ""
 		}
 	}
 	return &t

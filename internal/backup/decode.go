@@ -137,7 +137,7 @@ func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	switch {
 	case string(buf[:8]) != magic && string(buf[:8]) != historyMagic:
 		return h, 0, "this is not a backup"
-	case format < versionPlain || format > versionOwner,
+	case format < versionPlain || format > versionJournal,
 		format == versionTimes && string(buf[:8]) == magic:
 		return h, format, "unknown format"
 	case crc32.Checksum(buf[:headerBytes-4], castagnoli) != le.Uint32(buf[headerBytes-4:]):
@@ -166,7 +166,7 @@ func decodeBlockHeader(buf []byte) (h blockHeader, problem string) {
 		records: le.Uint32(buf[8:]), crc: le.Uint32(buf[12:]),
 	}
 	switch {
-	case h.kind < kindKeys || h.kind > kindOwner || buf[5]|buf[6]|buf[7] != 0:
+	case h.kind < kindKeys || h.kind > kindSpan || buf[5]|buf[6]|buf[7] != 0:
 		return h, "this is not a block"
 	case h.size == 0 || h.size > blockBytesMax:
 		return h, "the block's size is out of bounds"

@@ -7,9 +7,11 @@
 //	kv.Store ── Write ──> file ── Read ──> Sink: node.Restore, or nobody (a check)
 //
 // A history has the same format, but holds all changes between two backups instead of
-// keys. Replay builds a backup as of any revision in it.
+// keys. A journal holds those of the tenants and users. Replay builds a backup as of any
+// point in them.
 //
 //	kv.Store ── WriteHistory ──> history ──┬── Replay ──> backup
+//	    Host ───── Journal ────> journal ──┤
 //	                   the backup before ──┘
 //
 // The file (docs/internals/disk-format.md has it byte by byte):
@@ -28,6 +30,8 @@
 //     has format 4, which releases without tenants refuse.
 //  6. Its size modulo 512 is 32, and its last 32 bytes are the SHA-256 of the bytes
 //     before them: etcdctl expects this of a snapshot.
+//  7. A replayed tenant has the keys of one of its revisions, or is omitted. Coverage names each
+//     that is not as of the wanted time.
 package backup
 
 import (

@@ -15,12 +15,14 @@ import (
 // roles, versionUsers begins with them. versionTimes is for histories: the times of their
 // revisions follow the users and roles, if there are any. versionTenants is versionUsers with
 // the sections of tenants. versionOwner is versionPlain after the settings of its one tenant.
+// versionJournal is for journals: changes of the catalog, and then spans.
 const (
 	versionPlain   = 1
 	versionUsers   = 2
 	versionTimes   = 3
 	versionTenants = 4
 	versionOwner   = 5
+	versionJournal = 6
 )
 
 // magic begins a backup, and historyMagic a history.
@@ -52,20 +54,28 @@ const (
 type kind byte
 
 const (
-	kindKeys   kind = 1
-	kindLeases kind = 2
-	kindEnd    kind = 3
-	kindUsers  kind = 4
-	kindTimes  kind = 5
-	kindTenant kind = 6
-	kindVoid   kind = 7
-	kindOwner  kind = 8
+	kindKeys    kind = 1
+	kindLeases  kind = 2
+	kindEnd     kind = 3
+	kindUsers   kind = 4
+	kindTimes   kind = 5
+	kindTenant  kind = 6
+	kindVoid    kind = 7
+	kindOwner   kind = 8
+	kindCatalog kind = 9
+	kindSpan    kind = 10
 )
 
 // mayFollow reports whether a block may come after one of another kind, 0 for the header.
 func (k kind) mayFollow(last kind, format uint32) bool {
 	needsTimes := format == versionTimes && (last == 0 || last == kindUsers)
 	switch {
+	case k == kindCatalog:
+		return format == versionJournal && (last == 0 || last == kindCatalog)
+	case k == kindSpan:
+		return format == versionJournal && last != 0
+	case format == versionJournal && (last == 0 || last == kindCatalog):
+		return k == kindEnd && last != 0
 	case k == kindOwner || last == 0 && format == versionOwner:
 		return k == kindOwner && last == 0 && format == versionOwner
 	case k == kindUsers:

@@ -65,14 +65,14 @@ func TestWhatChecksumsDoNotFind(t *testing.T) {
 		want   string
 	}{
 		{"magic", func(f []byte) { f[0]++ }, "offset 0: this is not a backup"},
-		{"newer", func(f []byte) { f[8] = 6 }, "format 6, this version understands up to 5"},
+		{"newer", func(f []byte) { f[8] = 7 }, "format 7, this version understands up to 6"},
 		{"no users", func(f []byte) { f[8]++ }, "offset 64: a block stands where it does not"},
 		{"users", func(f []byte) { f[68] = 4 }, "offset 64: a block stands where it does not"},
 		{"older", func(f []byte) { f[8]-- }, "offset 0: unknown format"},
 		{"filler", func(f []byte) { f[50]++ }, "offset 0: the header has bytes that mean"},
 		{"revision 0", func(f []byte) { clear(f[24:32]) }, "offset 0: the revision is out"},
 		{"revision below", func(f []byte) { f[25] = 0 }, "mod revision is above that of the"},
-		{"no block", func(f []byte) { f[68] = 9 }, "offset 64: this is not a block"},
+		{"no block", func(f []byte) { f[68] = 11 }, "offset 64: this is not a block"},
 		{"huge block", func(f []byte) { f[67] = 9 }, "offset 64: the block's size is out of"},
 		{"empty block", func(f []byte) { f[72] = 0 }, "offset 64: the block's number of records"},
 		{"too few", func(f []byte) { f[72] = 1 }, "offset 94: the block goes on after"},

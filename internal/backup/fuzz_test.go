@@ -3,6 +3,8 @@ package backup
 import (
 	"bytes"
 	"errors"
+	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -175,4 +177,34 @@ func sampleFiles(tb testing.TB) [][]byte {
 		files = append(files, out.Bytes())
 	}
 	return files
+}
+
+// FuzzJournal replays a journal with arbitrary records under valid checksums.
+func FuzzJournal(f *testing.F) {
+	shard := strconv.Itoa(int(kv.FirstTenant))
+	catalog := `{"tenants":{"a":{"name":"a","shard":` + shard + `},"b":null}}`
+	f.Add(catalog, `{"name":"a","shard":`+shard+`,"after":2,"revision":2,"has_base":true}`)
+	f.Add(catalog, `{"shard":`+shard+`,"after":1,"revision":2,"granted":[7]}`)
+	f.Add(catalog, `{"after":3}`)
+	f.Add("[", "")
+	f.Fuzz(func(t *testing.T, catalog, span string) {
+		var start, journal bytes.Buffer
+		h, k := Header{Revision: 1}, kv.KeyValue{Key: []byte("k"), Version: 1}
+		k.CreateRevision, k.ModRevision = 2, 2
+		first, _ := startWriter(&start, h, versionPlain)
+		out, _ := startWriter(&journal, h, versionJournal)
+		p := NewReplay("", Target{Revision: 1, Time: time.Unix(1, 0)})
+		defer p.Close()
+		err := errors.Join(
+			out.single(kindCatalog, []byte(catalog)), out.single(kindSpan, []byte(span)),
+			out.change(&kv.Event{KV: k}), out.finish(&Summary{}), first.finish(&Summary{}),
+			p.Start("start", &start, DefaultPart|TenantParts), p.ContinueTenants("f", &journal),
+		)
+		if err == nil {
+			_, err = p.Write(io.Discard)
+		}
+		if err != nil && !errors.Is(err, kv.ErrCorrupt) {
+			t.Error(err)
+		}
+	})
 }

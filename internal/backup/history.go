@@ -137,23 +137,23 @@ func (r *reader) readTimes(d *decoder) {
 	d.buf = nil
 }
 
-// change reads a record of a history.
+// change reads a record of a history or a journal.
 func (r *reader) change(d *decoder) error {
 	e := decodeChange(d)
-	at := e.KV.ModRevision
-	if at <= r.summary.After || at > r.summary.Revision || at < r.last.ModRevision {
+	at := max(e.KV.ModRevision, r.in.after)
+	if at == r.in.after && !r.in.hasBase || at > r.in.Revision || at < r.in.lastChange {
 		d.fail("the revision of a change is out of order")
 	}
 	if d.problem != "" {
 		return nil
 	}
-	r.last.ModRevision = at
+	r.in.lastChange = at
 	r.in.keys++
 	if e.KV.Lease != 0 {
 		r.in.leased[e.KV.Lease] = true
 	}
-	if r.sink.Change == nil {
+	if r.in.to.Change == nil {
 		return nil
 	}
-	return r.sink.Change(&e)
+	return r.in.to.Change(&e)
 }

@@ -40,18 +40,20 @@ func historySince(t *testing.T, s kv.Store, after kv.Revision) ([]byte, backup.S
 	return file.Bytes(), sum
 }
 
+const allParts = backup.DefaultPart | backup.TenantParts
+
 func replay(t *testing.T, start, history []byte, at kv.Revision) ([]byte, error) {
 	t.Helper()
-	p := backup.NewReplay(t.TempDir())
+	p := backup.NewReplay(t.TempDir(), backup.Target{Revision: at})
 	defer p.Close()
-	if err := p.Start("start", bytes.NewReader(start)); err != nil {
+	if err := p.Start("start", bytes.NewReader(start), allParts); err != nil {
 		return nil, err
 	}
 	if err := p.Continue("history", bytes.NewReader(history)); err != nil {
 		return nil, err
 	}
 	var file bytes.Buffer
-	_, err := p.Write(&file, at)
+	_, err := p.Write(&file)
 	return file.Bytes(), err
 }
 

@@ -32,6 +32,10 @@ func EachLease(
 			r.attached[id] = false // a listed lease without keys
 		}
 	}
+	return r.each(ctx, visit)
+}
+
+func (r *leaseReader) each(ctx context.Context, visit func(*kv.Lease) error) error {
 	ids := slices.SortedFunc(maps.Keys(r.attached), kv.LeaseID.CompareStored)
 	for some := range slices.Chunk(ids, leaseConcurrency) {
 		found, err := r.ask(ctx, some)

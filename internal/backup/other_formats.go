@@ -21,6 +21,11 @@ var otherFormats = []struct {
 		"that can't be read here"},
 }
 
+func (r *reader) notBackup() error {
+	return kv.Invalid("%s is no backup, but the changes that follow one: miruvor backup "+
+		"--from makes a backup of both", r.name)
+}
+
 // foreign returns the error for a file that is not a backup, naming its format if head
 // reveals it.
 func (r *reader) foreign(head []byte) error {
@@ -35,8 +40,7 @@ func (r *reader) foreign(head []byte) error {
 	}
 	switch {
 	case !r.isHistory && strings.HasPrefix(string(head), historyMagic):
-		return kv.Invalid("%s is no backup, but the changes that follow one: miruvor backup "+
-			"--from makes a backup of both", r.name)
+		return r.notBackup()
 	case len(head) == 0:
 		return r.corrupt(0, "it is empty: what should have written it has failed")
 	case !strings.HasPrefix(want, string(head[:min(len(want), len(head))])):

@@ -70,8 +70,8 @@ type reader struct {
 	last   kv.KeyValue
 	tables *auth.Tables
 	in     section
-	// tenantBlock, unless nil, gets the blocks of the tenants' sections.
-	tenantBlock func(head, body []byte) error
+	// journal is set if a journal is expected.
+	journal *journalSink
 }
 
 func (r *reader) corrupt(at int64, format string, args ...any) error {
@@ -126,7 +126,7 @@ func (r *reader) header() error {
 		return err
 	}
 	h, format, problem := decodeHeader(buf[:])
-	newest := uint32(versionOwner)
+	newest := uint32(versionJournal)
 	if r.isHistory {
 		newest = versionTimes
 	}
@@ -134,11 +134,17 @@ func (r *reader) header() error {
 		return kv.Invalid("%s has format %d, this version understands up to %d; "+
 			"it was written by a newer version", r.name, format, newest)
 	}
-	if problem != "" {
+	switch {
+	case problem != "":
 		return r.corrupt(0, "%s", problem)
+	case format == versionJournal && r.journal == nil:
+		return r.notBackup()
+	case format != versionJournal && r.journal != nil:
+		return r.corrupt(0, "this is not a journal")
 	}
 	r.summary.Header, r.format = h, format
 	r.in = section{Tenant: Tenant{Revision: h.Revision}, to: r.sink, leased: map[kv.LeaseID]bool{}}
+	r.in.after = h.After
 	if r.sink.Begin == nil {
 		return nil
 	}
@@ -170,11 +176,7 @@ func (r *reader) next() error {
 	if r.kind == kindKeys && r.in.Section == 0 {
 		r.summary.KeysCRC = crc32.Update(r.summary.KeysCRC, castagnoli, r.block)
 	}
-	err := r.records(start+blockHeaderBytes, int(h.records))
-	if err == nil && r.tenantBlock != nil && r.in.Section > 0 && r.kind != kindEnd {
-		err = r.tenantBlock(head[:], r.block)
-	}
-	return err
+	return r.records(start+blockHeaderBytes, int(h.records))
 }
 
 // body reads the body of a block. It allocates as data arrives, rather than trusting size.
@@ -199,7 +201,7 @@ func (r *reader) records(start int64, count int) error {
 		at := start + int64(len(r.block)-len(d.buf))
 		var err error
 		switch {
-		case r.kind == kindKeys && r.isHistory:
+		case r.kind == kindKeys && (r.isHistory || r.journal != nil):
 			err = r.change(d)
 		case r.kind == kindKeys:
 			err = r.key(d)
@@ -211,6 +213,10 @@ func (r *reader) records(start int64, count int) error {
 			r.beginTenant(d)
 		case r.kind == kindOwner:
 			r.summary.Owner = decodeOwner(d)
+		case r.kind == kindCatalog:
+			r.readCatalog(d)
+		case r.kind == kindSpan:
+			r.beginSpan(d)
 		case r.kind == kindVoid:
 			r.voidTenant(d)
 		default:

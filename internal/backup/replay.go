@@ -3,227 +3,311 @@ package backup
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"encoding/binary"
 	"hash/crc32"
 	"io"
 	"maps"
-	"math"
-	"os"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
-// Replay makes a backup as of any revision between two backups. Give it the first of them
-// with Start and the history that follows with Continue, then call Write. Close ends it.
+// Target is the state that a Replay makes.
+type Target struct {
+	// Revision is that of the default tenant.
+	Revision kv.Revision
+	// Time is for the other tenants, whose revisions are their own. It is zero if it is unknown.
+	Time time.Time
+	// Tenant, unless empty, asks for the backup of this tenant alone.
+	Tenant string
+}
+
+// Parts are the parts of a backup that a Replay takes.
+type Parts int
+
+// The users go with the tenants.
+const (
+	DefaultPart Parts = 1 << iota
+	TenantParts
+)
+
+// Replay makes a backup as of any point between two backups. Give it the first of them with Start.
+// Then give it the journal and the history that follow, in this order, as far as they exist and
+// are needed, and call Write. Close ends it.
 //
-// The keys and changes wait in a temporary file, as large as both files together. The same
-// files and revision always make the same bytes.
+// The keys and changes wait in a temporary file, as large as all files together. The same files
+// and target always make the same bytes.
 type Replay struct {
-	// versions holds each key and change, prefixed with a sequence number.
-	versions *filesort.Sorter
-	count    uint64
-	record   []byte
-	// start and history are the two files.
-	start, history Summary
-	// users are those to restore, and lastUsers those at the end of the history.
-	users, lastUsers *auth.Tables
-	leases           map[kv.LeaseID]kv.Lease
-	// first has the leases of the first backup.
-	first map[kv.LeaseID]bool
-	// tenants is a temporary file in dir with the tenants' sections of the first backup, or nil.
-	tenants *os.File
-	dir     string
+	target Target
+	// versions holds each key and change. Keys begin with their tenant's shard, and values with a
+	// sequence number.
+	versions    *filesort.Sorter
+	count       uint64
+	key, record []byte
+	// start is the default tenant's backup, and history what follows it, or zero.
+	start, history Header
+	main           *replayed
+	pastTenants
+}
+
+// replayed is a tenant in a Replay.
+type replayed struct {
+	// Revision is 0 while its keys are unknown.
+	Tenant
+	// superseded is the last sequence number of versions that don't count.
+	superseded uint64
+	// leases has all that are known, and live those to restore even without keys.
+	leases map[kv.LeaseID]kv.Lease
+	live   map[kv.LeaseID]bool
+	// asOf is the time closest to the target at which it is known to have had these keys.
+	asOf time.Time
+	// hasSpans means that the journal has it, and existed that it had a revision at the target.
+	hasSpans, existed bool
 }
 
 // NewReplay returns a replay whose temporary file is in dir.
-func NewReplay(dir string) *Replay {
-	return &Replay{
-		versions: filesort.New(dir), leases: map[kv.LeaseID]kv.Lease{},
-		first: map[kv.LeaseID]bool{}, dir: dir,
+func NewReplay(dir string, target Target) *Replay {
+	p := &Replay{target: target, versions: filesort.New(dir)}
+	p.main, p.tenants = p.newTenant(Tenant{Revision: target.Revision}), map[kv.ShardID]*replayed{}
+	return p
+}
+
+func (p *Replay) newTenant(t Tenant) *replayed {
+	return &replayed{
+		Tenant: t, superseded: p.count, leases: map[kv.LeaseID]kv.Lease{},
+		live: map[kv.LeaseID]bool{},
 	}
 }
 
-// Close removes the temporary files.
-func (p *Replay) Close() {
-	p.versions.Close()
-	if p.tenants != nil {
-		filesort.Discard(p.tenants)
+// Close removes the temporary file.
+func (p *Replay) Close() { p.versions.Close() }
+
+// Start reads parts of a backup. Each part is read once. It returns the errors of Read.
+func (p *Replay) Start(name string, src io.Reader, parts Parts) error {
+	var to Sink
+	if parts&DefaultPart != 0 {
+		to = p.sinkOf(p.main)
 	}
+	if parts&TenantParts != 0 {
+		p.startTenants(&to)
+	}
+	sum, err := Read(name, src, to)
+	if parts&DefaultPart != 0 {
+		p.start = sum.Header
+	}
+	return err
 }
 
-// Start reads the backup before the history. It returns the errors of Read.
-func (p *Replay) Start(name string, src io.Reader) error {
-	r := &reader{name: name, src: src, sum: sha256.New(), tenantBlock: p.keepTenantBlock}
-	r.sink = Sink{
-		Key: func(k *kv.KeyValue) error { return p.add(&kv.Event{KV: *k}) },
+// sinkOf returns the sink for a tenant's section of a backup.
+func (p *Replay) sinkOf(t *replayed) Sink {
+	return Sink{
+		Key: func(k *kv.KeyValue) error { return p.add(t, &kv.Event{KV: *k}) },
 		Lease: func(l *kv.Lease) error {
-			p.leases[l.ID], p.first[l.ID] = *l, true
+			t.leases[l.ID], t.live[l.ID] = *l, true
 			return nil
 		},
+		Void: func() { delete(p.tenants, t.Shard) },
 	}
-	err := r.run()
-	if p.start = r.summary; p.tenants != nil {
-		p.users = r.tables
-	}
-	return err
-}
-
-func (p *Replay) keepTenantBlock(head, body []byte) (err error) {
-	if p.tenants == nil {
-		if p.tenants, err = filesort.Temporary(p.dir); err != nil {
-			return err
-		}
-	}
-	_, err = p.tenants.Write(slices.Concat(head, body))
-	return err
-}
-
-func (p *Replay) writeTenants(out *writer, sum *Summary) error {
-	if err := out.flush(); err != nil || p.tenants == nil {
-		return err
-	}
-	omitted := sum.Tenants.Omitted - p.start.Tenants.Count
-	sum.Tenants = p.start.Tenants
-	sum.Tenants.Omitted = omitted
-	_, err := io.Copy(out, io.NewSectionReader(p.tenants, 0, math.MaxInt64))
-	return err
 }
 
 // Continue reads the history. It returns the errors of Read.
-func (p *Replay) Continue(name string, src io.Reader) (err error) {
-	p.history, err = ReadHistory(name, src, Sink{
+func (p *Replay) Continue(name string, src io.Reader) error {
+	users := &auth.Tables{}
+	sum, err := ReadHistory(name, src, Sink{
 		Users: func(t *auth.Tables) error {
-			p.users, p.lastUsers = cmp.Or(p.users, t), t
+			users = t
 			return nil
 		},
 		Change: func(e *kv.Event) error {
 			if e.KV.ModRevision <= p.start.Revision {
 				return nil
 			}
-			return p.add(e)
+			return p.add(p.main, e)
 		},
 		Lease: func(l *kv.Lease) error {
-			if !p.first[l.ID] {
-				p.leases[l.ID] = *l
+			if !p.main.live[l.ID] {
+				p.main.leases[l.ID] = *l
 			}
 			return nil
 		},
 	})
+	if p.history = sum.Header; !p.hasJournal {
+		p.later = []laterCatalog{{newCatalog(users, nil), true}}
+	}
 	return err
 }
 
 // sequenceBytes is the size of a version's sequence number.
 const sequenceBytes = 8
 
-func (p *Replay) add(e *kv.Event) error {
+func (p *Replay) add(t *replayed, e *kv.Event) error {
+	if p.target.Tenant != "" && t.Name != p.target.Tenant {
+		return nil
+	}
 	p.count++
+	p.key = append(binary.BigEndian.AppendUint32(p.key[:0], uint32(t.Shard)), e.KV.Key...)
 	p.record = appendChange(binary.BigEndian.AppendUint64(p.record[:0], p.count), e)
-	return p.versions.Add(e.KV.Key, p.record)
+	return p.versions.Add(p.key, p.record)
 }
 
-// Write writes the backup as of a revision to w. It has the leases of the first backup and
-// those that its keys need, and the users and roles from the end of the history. A history lacks
-// the changes of tenants: if the first backup has any, they and the users are taken from there.
+// Replayed describes the backup that a Replay has made.
+type Replayed struct {
+	Summary
+	Coverage Coverage
+}
+
+// Write writes the backup to w. The default tenant has the leases of the first backup and those
+// that its keys need. Without tenants, the users and roles are from the end of the history.
 //
-// It returns kv.ErrInvalid if the revision is not between the two backups, and kv.ErrCorrupt
-// if the whole history does not lead from the first one to the keys of the second. After an
-// error, the data in w is not a valid backup.
-func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
-	if at < p.start.Revision || at > p.history.Revision {
-		return Summary{}, kv.Invalid("revision %d is not between the backup at %d and the end "+
-			"of its history at %d", int64(at), int64(p.start.Revision), int64(p.history.Revision))
+// It returns kv.ErrInvalid if the revision is not between the two backups or the wanted tenant is
+// unknown, and kv.ErrCorrupt if the whole history does not lead from the first backup to the keys
+// of the second. After an error, the data in w is not a valid backup.
+func (p *Replay) Write(w io.Writer) (r Replayed, err error) {
+	m := merger{sum: &r.Summary}
+	r.Header = Header{Cluster: p.base.Cluster, Revision: p.target.Revision, Time: p.base.Time}
+	if p.hasJournal {
+		r.Time = milliTime(p.target.Time.UnixMilli())
 	}
-	sum := Summary{Header: Header{Cluster: p.start.Cluster, Revision: at, Time: p.start.Time}}
-	users := p.users
-	if p.lastUsers != nil {
-		users = users.WithClaimsBefore(at, p.newClaims())
+	p.adoptLater()
+	if m.rest, r.Coverage = p.listTenants(); p.target.Tenant == "" {
+		err = p.beginCluster(w, &m)
+	} else {
+		err = p.beginTenant(w, &m)
 	}
-	if users != nil {
-		sum.noteUsers(users)
+	if err == nil {
+		err = m.merge(p.versions)
 	}
-	out, err := newWriter(w, sum.Header, users)
 	if err != nil {
-		return Summary{}, err
+		return Replayed{}, err
 	}
-	m := merger{out: out, at: at, leased: maps.Clone(p.first)}
-	if err := p.versions.Each(m.take); err != nil {
-		return Summary{}, err
-	}
-	if err := m.endKey(); err != nil {
-		return Summary{}, err
-	}
-	if p.history.Cluster != p.start.Cluster || m.lastCRC != p.history.NextKeysCRC {
-		return Summary{}, kv.Because(kv.ErrCorrupt, "the history does not continue this backup: "+
+	h := p.history
+	if h.After != 0 && (h.Cluster != p.start.Cluster || m.lastCRC != h.NextKeysCRC) {
+		return Replayed{}, kv.Because(kv.ErrCorrupt, "the history does not continue this backup: "+
 			"it is of another cluster, or of one that began anew")
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(m.leased), kv.LeaseID.CompareStored) {
-		l := p.leases[id]
-		if err := out.lease(&l); err != nil {
-			return Summary{}, err
-		}
-	}
-	if err := p.writeTenants(out, &sum); err != nil {
-		return Summary{}, err
-	}
-	if err := out.finish(&sum); err != nil {
-		return Summary{}, err
-	}
-	return sum, nil
+	err = m.out.finish(m.sum)
+	return r, err
 }
 
-// newClaims returns the tenants that have taken keys from the default one during the history.
-func (p *Replay) newClaims() []auth.Tenant {
-	return slices.DeleteFunc(slices.Clone(p.lastUsers.Tenants), func(t auth.Tenant) bool {
-		_, err := p.users.Tenant(t.Name)
-		return t.Claimed < p.start.Revision || err == nil && p.tenants != nil
-	})
+func (p *Replay) beginCluster(w io.Writer, m *merger) (err error) {
+	at, end := p.target.Revision, cmp.Or(p.history.Revision, p.start.Revision)
+	if at < p.start.Revision || at > end {
+		return kv.Invalid("revision %d is not between the backup at %d and the end of its "+
+			"history at %d", int64(at), int64(p.start.Revision), int64(end))
+	}
+	users := p.catalog.tables()
+	if users != nil {
+		m.sum.noteUsers(users)
+	}
+	m.rest = slices.Insert(m.rest, 0, p.main)
+	m.out, err = newWriter(w, m.sum.Header, users)
+	return err
 }
 
-// merger consumes versions grouped by key, and writes each key's version as of revision at.
+func (p *Replay) beginTenant(w io.Writer, m *merger) (err error) {
+	e := p.catalog.Tenants[p.target.Tenant]
+	switch {
+	case e == nil:
+		return kv.Invalid("there was no tenant %q at %s", p.target.Tenant,
+			p.catalogAsOf.UTC().Format(time.RFC3339))
+	case len(m.rest) == 0:
+		return kv.Invalid("the tenant %q was lost or could not be read at that time; choose "+
+			"another", e.Name)
+	}
+	m.sum.Revision, m.sum.Time = m.rest[0].Revision, milliTime(m.rest[0].asOf.UnixMilli())
+	m.sum.Owner = &auth.TenantSettings{
+		Name: e.Name, Prefix: e.Prefix, QuotaBytes: m.rest[0].QuotaBytes, Share: e.Share,
+	}
+	m.out, err = newTenantWriter(w, m.sum.Header, m.sum.Owner)
+	return err
+}
+
+// merger consumes versions grouped by tenant and key, and writes each key as of its tenant's
+// revision.
 type merger struct {
 	out *writer
-	at  kv.Revision
-	key []byte
-	// then is the key's newest version up to at, and last its newest overall; either may
+	sum *Summary
+	// rest has the tenants to write, by shard. The first one is being written.
+	rest []*replayed
+	key  []byte
+	// then is the key's newest version up to the revision, and last its newest overall; either may
 	// be empty. Later versions compare greater, because the sequence number comes first.
 	then, last []byte
-	// lastCRC is the Summary.KeysCRC of the last versions.
+	// lastCRC is the Summary.KeysCRC of the default tenant's last versions.
 	lastCRC uint32
-	leased  map[kv.LeaseID]bool
+}
+
+func (m *merger) merge(versions *filesort.Sorter) error {
+	err := versions.Each(m.take)
+	for err == nil && len(m.rest) > 0 {
+		err = m.nextTenant()
+	}
+	return err
 }
 
 func (m *merger) take(key, version []byte) error {
+	shard := kv.ShardID(binary.BigEndian.Uint32(key))
+	for len(m.rest) > 0 && m.rest[0].Shard < shard {
+		if err := m.nextTenant(); err != nil {
+			return err
+		}
+	}
+	if len(m.rest) == 0 || m.rest[0].Shard != shard ||
+		binary.BigEndian.Uint64(version) <= m.rest[0].superseded {
+		return nil
+	}
 	if !bytes.Equal(key, m.key) {
 		if err := m.endKey(); err != nil {
 			return err
 		}
-		m.key, m.then, m.last = append(m.key[:0], key...), m.then[:0], m.last[:0]
+		m.key = append(m.key[:0], key...)
 	}
 	if bytes.Compare(version, m.last) > 0 {
 		m.last = append(m.last[:0], version...)
 	}
-	if changeOf(version).KV.ModRevision <= m.at && bytes.Compare(version, m.then) > 0 {
+	isDue := changeOf(version).KV.ModRevision <= m.rest[0].Revision
+	if isDue && bytes.Compare(version, m.then) > 0 {
 		m.then = append(m.then[:0], version...)
 	}
 	return nil
 }
 
 func (m *merger) endKey() error {
-	if last := changeOf(m.last); !last.Deleted {
+	t, then, last := m.rest[0], changeOf(m.then), changeOf(m.last)
+	m.then, m.last = m.then[:0], m.last[:0]
+	if !last.Deleted && t.Shard == kv.DefaultTenant {
 		m.lastCRC = crc32.Update(m.lastCRC, castagnoli, appendKey(nil, &last.KV))
 	}
-	then := changeOf(m.then)
 	if then.Deleted {
 		return nil
 	}
 	if then.KV.Lease != 0 {
-		m.leased[then.KV.Lease] = true
+		t.live[then.KV.Lease] = true
 	}
 	return m.out.key(&then.KV)
+}
+
+// nextTenant ends the current tenant, and begins the section of the next.
+func (m *merger) nextTenant() error {
+	if err := m.endKey(); err != nil {
+		return err
+	}
+	t := m.rest[0]
+	for _, id := range slices.SortedFunc(maps.Keys(t.live), kv.LeaseID.CompareStored) {
+		if err := m.out.lease(new(t.leases[id])); err != nil {
+			return err
+		}
+	}
+	if in := m.out.in; in != &m.out.main {
+		m.sum.Tenants.add(in.keys, in.leases)
+	}
+	if m.rest = m.rest[1:]; len(m.rest) == 0 {
+		return nil
+	}
+	return m.out.single(kindTenant, appendTenant(nil, &m.rest[0].Tenant))
 }
 
 // changeOf decodes a version. An empty one is a key that does not exist.

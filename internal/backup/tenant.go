@@ -46,6 +46,9 @@ type section struct {
 	// leased has the leases with keys that were not read yet.
 	leased map[kv.LeaseID]bool
 	isVoid bool
+	// Changes are above after, but for the keys of a base. lastChange is the last one's revision.
+	after, lastChange kv.Revision
+	hasBase           bool
 }
 
 // beginTenant reads the record of a block of kindTenant.

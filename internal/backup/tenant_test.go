@@ -172,12 +172,16 @@ func TestReplayKeepsTenants(t *testing.T) {
 	h.tables.Tenants = h.tables.Tenants[1:]
 	next, err2 := backup.Write(ctx, store, io.Discard, h.options())
 	_, err3 := backup.WriteHistory(ctx, store, &history, first.Revision, next, h.options())
-	replay := backup.NewReplay(t.TempDir())
+	replay := backup.NewReplay(t.TempDir(), backup.Target{Revision: 2})
 	defer replay.Close()
-	err4 := errors.Join(replay.Start("start", &start), replay.Continue("history", &history))
-	sum, err := replay.Write(&file, 2)
+	err4 := errors.Join(replay.Start("start", &start, allParts),
+		replay.Continue("history", &history))
+	sum, err := replay.Write(&file)
 	if err = errors.Join(err1, err2, err3, err4, err); err != nil || sum.Keys != 1 {
 		t.Fatal(sum, err)
 	}
-	wantSections(t, &file, sum, "a:aa7 b:bb7 omits 0")
+	wantSections(t, &file, sum.Summary, "a:aa7 b:bb7 omits 0")
+	if c := sum.Coverage; len(c.Except) != 2 || !c.Except[0].At.Equal(first.Time) {
+		t.Errorf("without a journal: %+v", c)
+	}
 }

@@ -120,7 +120,7 @@ func (j *job) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	j.count(ctx)
-	if err := j.keys(ctx, page); err != nil {
+	if err := j.keys(ctx, page, j.out.key); err != nil {
 		return err
 	}
 	if err := j.leases(ctx); err != nil {
@@ -200,14 +200,16 @@ func (j *job) page(ctx context.Context, start []byte) (kv.RangeResponse, error) 
 }
 
 // keys writes the page and all following ones.
-func (j *job) keys(ctx context.Context, page kv.RangeResponse) error {
+func (j *job) keys(
+	ctx context.Context, page kv.RangeResponse, write func(*kv.KeyValue) error,
+) error {
 	for {
 		for i := range page.KVs {
 			k := &page.KVs[i]
 			if k.Lease != 0 {
 				j.leased[k.Lease] = true
 			}
-			if err := j.out.key(k); err != nil {
+			if err := write(k); err != nil {
 				return err
 			}
 		}

@@ -141,19 +141,24 @@ func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
 	if err := j.out.single(kindTenant, appendTenant(nil, &t)); err != nil {
 		return err
 	}
-	if err = part.keys(ctx, page); err == nil {
+	if err = part.keys(ctx, page, j.out.key); err == nil {
 		err = part.leases(ctx)
 	}
-	if before.Mode != wire.ModePrimary {
-		if after, failed := ModeOf(ctx, store); failed != nil || after.Epoch != before.Epoch {
-			err = cmp.Or(failed, errModeChanged)
-		}
-	}
-	if err != nil {
+	if err = unlessCopied(ctx, store, before, err); err != nil {
 		return cmp.Or(j.out.single(kindVoid, binary.AppendUvarint(nil, uint64(t.Shard))), err)
 	}
 	j.summary.Tenants.add(j.out.in.keys, j.out.in.leases)
 	return nil
+}
+
+// unlessCopied returns the result of a read, unless a follower has changed its mode meanwhile.
+func unlessCopied(ctx context.Context, t TenantStore, before wire.Followed, result error) error {
+	if before.Mode != wire.ModePrimary {
+		if after, err := ModeOf(ctx, t); err != nil || after.Epoch != before.Epoch {
+			return cmp.Or(err, errModeChanged)
+		}
+	}
+	return result
 }
 
 func (j *job) openTenant(

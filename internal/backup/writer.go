@@ -68,13 +68,30 @@ func newWriter(
 
 // newTenantWriter starts the backup of one tenant.
 func newTenantWriter(w io.Writer, h Header, owner *auth.TenantSettings) (*writer, error) {
-	b := &writer{w: w, sum: sha256.New()}
-	b.in = &b.main
-	if err := b.write(appendHeader(nil, h, versionOwner)); err != nil {
+	b, err := startWriter(w, h, versionOwner)
+	if err != nil {
 		return nil, err
 	}
-	record, _ := json.Marshal(owner) // it has no type that can fail
-	return b, b.single(kindOwner, record)
+	return b, b.json(kindOwner, owner)
+}
+
+// startWriter writes the header alone.
+func startWriter(w io.Writer, h Header, version uint32) (*writer, error) {
+	b := &writer{w: w, sum: sha256.New()}
+	b.in = &b.main
+	return b, b.write(appendHeader(nil, h, version))
+}
+
+// json writes a block of one record in JSON.
+func (b *writer) json(k kind, v any) error {
+	record, err := json.Marshal(v)
+	switch {
+	case err != nil:
+		return err
+	case len(record) > blockBytesMax:
+		return fmt.Errorf("backup: %w: a record of %d bytes", kv.ErrTooLarge, len(record))
+	}
+	return b.single(k, record)
 }
 
 // single writes a block of one record.
@@ -82,7 +99,7 @@ func (b *writer) single(k kind, record []byte) error {
 	if err := b.flush(); err != nil {
 		return err
 	}
-	if k == kindTenant {
+	if k == kindTenant || k == kindSpan {
 		b.in = &counts{}
 	}
 	b.body, b.records, b.kind = append(b.body, record...), 1, k

@@ -93,6 +93,7 @@ func TestScripts(t *testing.T) {
 			"private":   private,
 			"tells":     tells,
 			"monitors":  monitors,
+			"now":       noteTime,
 			"until":     until,
 			"measures":  measures,
 		},
@@ -230,6 +231,11 @@ func private(ts *testscript.TestScript, neg bool, args []string) {
 			return err
 		}))
 	}
+}
+
+// now VARIABLE sets a variable to the time.
+func noteTime(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Setenv(args[0], time.Now().UTC().Format(time.RFC3339Nano))
 }
 
 // until PATTERN COMMAND repeats a command until its output matches. With ! it also has to fail.

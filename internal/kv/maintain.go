@@ -111,6 +111,8 @@ type BackupStatus struct {
 	Bytes int64      `json:"bytes,omitempty"`
 	// Running is true while the node is taking a backup.
 	Running bool `json:"running,omitempty"`
+	// JournalSince is set while the node records the changes of tenants for the next backup.
+	JournalSince *time.Time `json:"journal_since,omitempty"`
 	// Late is true if there has been no backup for more than two intervals.
 	Late bool `json:"late,omitempty"`
 	// Problem is why the node's last attempt has failed.

@@ -93,6 +93,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 		return err
 	}
 	c.Node.Version, c.Node.Listener = Version(), o.Listeners.Peer
+	c.Node.Backups.Temp = snapshotDir(&c.Node)
 	if o.Prepare != nil {
 		if err := o.prepare(ctx, &c); err != nil {
 			return err

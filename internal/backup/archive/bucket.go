@@ -142,6 +142,7 @@ func (b *bucket) List(ctx context.Context) ([]File, error) {
 	ctx, dog := b.watch(ctx, answerTimeout)
 	defer dog.stop()
 	var files []File
+	names := map[string]bool{}
 	for o := range b.client.ListObjectsIter(ctx, b.at.bucket, minio.ListObjectsOptions{
 		Prefix: b.at.prefix + namePrefix,
 	}) {
@@ -149,12 +150,14 @@ func (b *bucket) List(ctx context.Context) ([]File, error) {
 			return nil, b.explain(ctx, o.Err)
 		}
 		dog.reset()
-		if file, ok := parseName(o.Key[len(b.at.prefix):]); ok {
+		name := o.Key[len(b.at.prefix):]
+		names[name] = true
+		if file, ok := parseName(name); ok {
 			file.Bytes = o.Size
 			files = append(files, file)
 		}
 	}
-	return sorted(files), context.Cause(ctx)
+	return listed(files, names), context.Cause(ctx)
 }
 
 // Remove implements Archive.

@@ -14,7 +14,7 @@
 //
 //  1. List and Open show complete backups only.
 //  2. A cluster removes only backups that have its Owner in their name, and never the newest.
-//  3. Only files named like a backup or its history are ever removed.
+//  3. Only files named like a backup, its history or its journal are ever removed.
 //  4. Only the store of the address is contacted, Amazon's by its dual-stack host name, and the
 //     source of credentials if the user names one. Credentials are neither logged nor shown.
 //  5. Every request to a store has a timeout.
@@ -74,6 +74,8 @@ type File struct {
 	Time     time.Time
 	Revision kv.Revision
 	Bytes    int64
+	// HasHistory and HasJournal tell which files of changes follow it. List sets them.
+	HasHistory, HasJournal bool
 }
 
 // clockSkewMax is how far the clocks of two machines may differ without a warning.
@@ -100,6 +102,12 @@ func NameOf(owner Owner, begun time.Time, at kv.Revision) string {
 		nameSuffix)
 }
 
+// IsName reports whether NameOf has made a name.
+func IsName(name string) bool {
+	_, ok := parseName(name)
+	return ok
+}
+
 // parseName is the inverse of NameOf.
 func parseName(name string) (File, bool) {
 	const fields = 4
@@ -123,8 +131,12 @@ func parseName(name string) (File, bool) {
 	return f, NameOf(f.Owner, f.Time, f.Revision) == name
 }
 
-// sorted orders backups by time.
-func sorted(files []File) []File {
+// listed orders backups by time, and notes which of all names in their archive follow them.
+func listed(files []File, names map[string]bool) []File {
+	for i := range files {
+		f := &files[i]
+		f.HasHistory, f.HasJournal = names[historyName(f.Name)], names[journalName(f.Name)]
+	}
 	slices.SortFunc(files, func(a, b File) int {
 		return strings.Compare(a.Name, b.Name) // they begin with the time
 	})

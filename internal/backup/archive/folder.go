@@ -42,7 +42,9 @@ func (f *folder) List(context.Context) ([]File, error) {
 		return nil, f.explain(err)
 	}
 	var files []File
+	names := map[string]bool{}
 	for _, e := range entries {
+		names[e.Name()] = true
 		file, ok := parseName(e.Name())
 		if !ok || !e.Type().IsRegular() {
 			continue
@@ -57,7 +59,7 @@ func (f *folder) List(context.Context) ([]File, error) {
 		file.Bytes = info.Size()
 		files = append(files, file)
 	}
-	return sorted(files), nil
+	return listed(files, names), nil
 }
 
 // explain adds advice to the error of a missing folder. It is not created: if a disk is

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -15,17 +16,24 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// historySuffix replaces nameSuffix in the name of the history that follows a backup.
-const historySuffix = ".history"
+// These replace nameSuffix in the names of the files that follow a backup.
+const (
+	historySuffix = ".history"
+	journalSuffix = ".journal"
+)
 
 func historyName(backup string) string {
 	return strings.TrimSuffix(backup, nameSuffix) + historySuffix
 }
 
-// owns reports whether a name is that of a backup or a history of o.
+func journalName(backup string) string {
+	return strings.TrimSuffix(backup, nameSuffix) + journalSuffix
+}
+
+// owns reports whether a name is that of a backup, a history or a journal of o.
 func (o Owner) owns(name string) bool {
-	if stem, isHistory := strings.CutSuffix(name, historySuffix); isHistory {
-		name = stem + nameSuffix
+	if suffix := path.Ext(name); suffix == historySuffix || suffix == journalSuffix {
+		name = strings.TrimSuffix(name, suffix) + nameSuffix
 	}
 	f, ok := parseName(name)
 	return ok && f.Owner == o
@@ -38,6 +46,8 @@ type Past struct {
 	// Until, unless zero, is the time that At was asked for. Write takes no later backup of the
 	// same revision, since its tenants and users may differ.
 	Until time.Time
+	// Tenant, unless empty, is the only one that Write writes.
+	Tenant string
 
 	in Archive
 	// files is sorted by time and revision, and is not empty.
@@ -45,11 +55,15 @@ type Past struct {
 }
 
 // FindPast returns the past of the cluster that made the newest backup in an archive. If the
-// address is a backup's, the past is that backup and its history.
+// address is a backup's, the past is that of its cluster, up to the changes that follow it.
 func FindPast(ctx context.Context, address string) (Past, error) {
 	if in, name, err := split(address); err == nil {
 		if f, ok := parseName(name); ok {
-			return Past{in: in, files: []File{f}}, nil
+			files, _ := in.List(ctx) // the named one needs no right to list
+			files = slices.DeleteFunc(files, func(e File) bool {
+				return e.Owner != f.Owner || e.Name >= f.Name || e.Revision > f.Revision
+			})
+			return Past{in: in, files: append(files, f)}, nil
 		}
 	}
 	in, err := New(address)
@@ -91,46 +105,6 @@ func (p Past) openHistory(ctx context.Context, f File) (Backup, error) {
 			f.Name)
 	}
 	return history, err
-}
-
-// Write writes a backup as of a revision to w, from the backup before it and the history that
-// follows. A temporary file in dir gets as large as the two. After an error, the data in w is
-// not a valid backup.
-func (p Past) Write(
-	ctx context.Context, w io.Writer, at kv.Revision, dir string,
-) (backup.Summary, error) {
-	i := p.before(at)
-	for i > 0 && p.files[i].Revision == at && p.isLate(i) {
-		i--
-	}
-	f := p.files[i]
-	if f.Revision > at {
-		return backup.Summary{}, fmt.Errorf("revision %d is before the backup at %d, %s; choose "+
-			"an earlier one from miruvor backup list, if there is one", int64(at),
-			int64(f.Revision), f.Name)
-	}
-	start, err := p.open(ctx, f.Name)
-	if err != nil {
-		return backup.Summary{}, err
-	}
-	defer start.Close()
-	if f.Revision == at {
-		return copyBackup(w, start, at)
-	}
-	replay := backup.NewReplay(dir)
-	defer replay.Close()
-	if err := replay.Start(start.Name, start); err != nil {
-		return backup.Summary{}, err
-	}
-	history, err := p.openHistory(ctx, f)
-	if err != nil {
-		return backup.Summary{}, err
-	}
-	defer history.Close()
-	if err := replay.Continue(history.Name, history); err != nil {
-		return backup.Summary{}, err
-	}
-	return replay.Write(&contextWriter{ctx, w}, at)
 }
 
 // isLate reports whether a backup began after Until. Its time is rounded down to a second: in

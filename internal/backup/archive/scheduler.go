@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -30,6 +31,8 @@ type Plan struct {
 	History bool
 	// EncryptTo is empty if backups and histories are not encrypted.
 	EncryptTo encryption.Recipients
+	// Temp is the directory in which the changes of tenants wait for the next backup.
+	Temp string
 }
 
 // The bounds of the settings.
@@ -60,7 +63,7 @@ func (p *Plan) create(
 	})
 }
 
-// Cluster is the cluster that a Scheduler backs up. With tenants it is a backup.Tenants too.
+// Cluster is the cluster that a Scheduler backs up. With tenants it is a backup.Host too.
 type Cluster interface {
 	kv.Store
 	kv.RecordStore
@@ -72,13 +75,17 @@ type Cluster interface {
 type Scheduler struct {
 	plan    Plan
 	cluster Cluster
-	log     *slog.Logger
+	// host is the cluster, or nil if it needs no journals.
+	host backup.Host
+	log  *slog.Logger
 	// listed means that this node has listed the archive. retry is the time of the next
 	// try after a failure, and failed the number of failures since the last success.
 	// Only Run uses them.
 	listed bool
 	retry  time.Time
 	failed int
+	// journal is nil unless this node records one. Only Run changes it.
+	journal atomic.Pointer[recording]
 
 	mu sync.Mutex // guards what follows
 	// began is when the scheduler started, last the time of the newest known backup.
@@ -94,7 +101,11 @@ type Scheduler struct {
 
 // NewScheduler returns a scheduler, which starts with Run.
 func NewScheduler(plan Plan, cluster Cluster, log *slog.Logger) *Scheduler {
-	return &Scheduler{plan: plan, cluster: cluster, log: log, began: time.Now()}
+	s := &Scheduler{plan: plan, cluster: cluster, log: log, began: time.Now()}
+	if plan.History {
+		s.host, _ = cluster.(backup.Host)
+	}
+	return s
 }
 
 const (
@@ -112,11 +123,16 @@ const (
 	attempts = 3
 )
 
+func (p *Plan) checkInterval() time.Duration {
+	return min(max(p.Every/checksPerBackup, checkIntervalMin), checkIntervalMax)
+}
+
 // Run makes backups until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) {
 	if s.plan.To == nil {
 		return
 	}
+	defer func() { s.journal.Swap(nil).close() }()
 	pause := checkIntervalMin
 	for {
 		select {
@@ -129,14 +145,18 @@ func (s *Scheduler) Run(ctx context.Context) {
 			continue // it stops
 		}
 		s.learn(answers)
+		if r := s.journal.Load(); r != nil && !s.isLast(r.after) { // another node has taken over
+			s.journal.Swap(nil).close()
+		}
 		if s.hasListedFuture() { // so that the status follows its removal
 			_, _ = s.list(ctx, ownerOf(&answers[0].Status)) // the next backup reports a failure
 		}
 		chosen := choose(answers)
 		if chosen != 0 { // else the cluster has just started
-			pause = min(max(s.plan.Every/checksPerBackup, checkIntervalMin), checkIntervalMax)
+			pause = s.plan.checkInterval()
 		}
 		if chosen == answers[0].Node && time.Now().After(s.retry) {
+			s.ensureJournal(ctx, ownerOf(&answers[0].Status))
 			s.backUpIfDue(ctx, answers)
 		}
 	}
@@ -144,8 +164,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 
 // choose returns the node that should take backups, or 0. A node that is taking one keeps
 // the job. Otherwise, among the ready nodes with a plan, it prefers one without a
-// failure, then the system shard's leader, then the first. If any node encrypts, those that don't
-// are left out.
+// failure, then the one that has recorded a journal for longest, then the system shard's leader,
+// then the first. If any node encrypts, those that don't are left out.
 func choose(answers []kv.StatusAnswer) kv.NodeID {
 	var leader kv.NodeID
 	var term uint64
@@ -170,21 +190,23 @@ func choose(answers []kv.StatusAnswer) kv.NodeID {
 	if len(candidates) == 0 {
 		return 0
 	}
-	rank := func(a *kv.StatusAnswer) int {
+	rank := func(a *kv.StatusAnswer) []int64 {
 		switch b := a.Status.Backups; {
 		case b.Running:
-			return 0
+			return []int64{0}
+		case b.Problem == "" && b.JournalSince != nil:
+			return []int64{1, b.JournalSince.UnixMilli()}
 		case b.Problem == "" && a.Node == leader:
-			return 1
+			return []int64{2}
 		case b.Problem == "":
-			return 2
+			return []int64{3}
 		case a.Node == leader:
-			return 3
+			return []int64{4}
 		}
-		return 4
+		return []int64{5}
 	}
 	return slices.MinFunc(candidates, func(a, b *kv.StatusAnswer) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node))
+		return cmp.Or(slices.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node))
 	}).Node
 }
 
@@ -314,8 +336,9 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	var begun time.Time
 	var sum backup.Summary
 	var omitted []string
+	var firstCause error
 	omit := func(tenant string, cause error) {
-		omitted = append(omitted, fmt.Sprintf("%q: %v", tenant, cause))
+		omitted, firstCause = append(omitted, tenant), cmp.Or(firstCause, cause)
 	}
 	for range attempts {
 		if sum, begun, err = s.write(ctx, owner, size, omit); !errors.Is(err, kv.ErrCompacted) {
@@ -330,16 +353,20 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 		return err
 	}
 	s.recordBackup(begun, sum.Bytes)
-	s.log.Info("backup made", "to", s.plan.To.String(),
-		"name", NameOf(owner, begun, sum.Revision),
+	made, _ := parseName(NameOf(owner, begun, sum.Revision))
+	s.log.Info("backup made", "to", s.plan.To.String(), "name", made.Name,
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"tenants", sum.Tenants.Count, "took", time.Since(begun).Round(time.Millisecond))
 	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
+	if failed := s.writeJournal(ctx, made, omitted); failed != nil {
+		failed = fmt.Errorf("the backup is made, but not the journal before it: %w", failed)
+		err = errors.Join(err, failed)
+	}
 	if len(omitted) > 0 {
 		return errors.Join(err, fmt.Errorf("the backup is made, but lacks %d of the tenants, so "+
-			"old ones are kept. The first is %s", len(omitted), omitted[0]))
+			"old ones are kept. The first is %q: %v", len(omitted), omitted[0], firstCause))
 	}
 	if failed := s.removeOld(ctx, owner); failed != nil {
 		failed = fmt.Errorf("the backup is made, but old ones can't be removed: %w", failed)
@@ -410,7 +437,7 @@ func (s *Scheduler) writeHistory(
 	if !s.plan.History {
 		return nil
 	}
-	write := func() error {
+	return retryChanges(ctx, func() error {
 		files, err := s.list(ctx, owner)
 		own := NameOf(owner, begun, next.Revision)
 		files = slices.DeleteFunc(files, func(f File) bool { return f.Name >= own })
@@ -427,7 +454,11 @@ func (s *Scheduler) writeHistory(
 				backup.Options{Users: s.users, Times: times})
 			return err
 		})
-	}
+	})
+}
+
+// retryChanges tries some times to write a history or a journal.
+func retryChanges(ctx context.Context, write func() error) error {
 	for tried := 1; ; tried++ {
 		err := write()
 		if err == nil || errors.Is(err, kv.ErrCompacted) || tried == attempts {
@@ -465,9 +496,9 @@ func (s *Scheduler) removeOld(ctx context.Context, owner Owner) error {
 	return failed
 }
 
-// remove removes a backup, and first its history: nothing would find that without the backup.
+// remove removes a backup, and first its changes: nothing would find them without the backup.
 func (s *Scheduler) remove(ctx context.Context, f File) error {
-	for _, name := range []string{historyName(f.Name), f.Name} {
+	for _, name := range []string{historyName(f.Name), journalName(f.Name), f.Name} {
 		if err := s.plan.To.Remove(ctx, name); err != nil {
 			return err
 		}
@@ -492,6 +523,9 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 	st := &kv.BackupStatus{
 		To: s.plan.To.String(), EverySeconds: int64(s.plan.Every.Seconds()), Running: s.running,
 		Bytes: s.bytes, Problem: s.problem, Encrypted: len(s.plan.EncryptTo) > 0,
+	}
+	if r := s.journal.Load(); r != nil {
+		st.JournalSince = &r.began
 	}
 	since := s.began
 	if !s.last.IsZero() && !InFuture(s.last) { // the clock may have been set back since

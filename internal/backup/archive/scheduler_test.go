@@ -33,6 +33,9 @@ func TestChoose(t *testing.T) {
 	well, running, failing := &kv.BackupStatus{}, &kv.BackupStatus{Running: true},
 		&kv.BackupStatus{Problem: "no answer"}
 	encrypted := &kv.BackupStatus{Encrypted: true}
+	since := func(second int64) *kv.BackupStatus {
+		return &kv.BackupStatus{JournalSince: new(time.Unix(second, 0))}
+	}
 	silent := answer(2, true, well)
 	silent.Err = errors.New("silent")
 	starting := answer(2, true, well)
@@ -54,6 +57,8 @@ func TestChoose(t *testing.T) {
 		{"the leader is down", answers{silent, answer(4, false, well), answer(3, false, well)}, 3},
 		{"the leader starts", answers{starting, answer(4, false, well)}, 4},
 		{"only one encrypts", answers{answer(1, true, well), answer(2, false, encrypted)}, 2},
+		{"one records", answers{answer(1, true, well), answer(2, false, since(5))}, 2},
+		{"two record", answers{answer(1, true, since(6)), answer(2, false, since(5))}, 2},
 		{"nobody", answers{answer(1, true, nil)}, 0},
 	} {
 		if got := choose(test.answers); got != test.want {

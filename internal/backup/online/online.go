@@ -80,6 +80,9 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 	if tenant.Shard == kv.DefaultTenant {
 		opts.Users = func(context.Context) (*auth.Tables, error) {
 			t, err := s.cfg.Users.Tables(ctx, nil)
+			if err == nil && req.Revision != 0 {
+				t, err = s.beforeClaims(ctx, t, req.Revision)
+			}
 			if err != nil || req.Whole {
 				return t, err
 			}
@@ -88,4 +91,30 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 	}
 	_, err = backup.Write(auth.AsNode(ctx), s.cfg.Store, w, opts)
 	return err
+}
+
+// beforeClaims removes the tenants whose keys the default one still had at a revision. A restored
+// cluster would delete those, and serve the tenant's current ones instead.
+func (s *Service) beforeClaims(
+	ctx context.Context, t *auth.Tables, at kv.Revision,
+) (*auth.Tables, error) {
+	store, err := s.cfg.Node.Tenant(ctx, kv.DefaultTenant)
+	if err != nil {
+		return nil, err
+	}
+	for _, tenant := range t.Tenants {
+		isBefore := at < tenant.Claimed
+		if at == tenant.Claimed { // without keys to delete, this revision has outlasted the claim
+			keys := kv.PrefixRange(tenant.Prefix)
+			first, err := store.Range(ctx, kv.RangeRequest{Range: keys, Revision: at, Limit: 1})
+			if err != nil {
+				return nil, err
+			}
+			isBefore = len(first.KVs) > 0
+		}
+		if isBefore {
+			t = t.BeforeClaim(tenant.Name)
+		}
+	}
+	return t, nil
 }

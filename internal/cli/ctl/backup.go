@@ -143,27 +143,30 @@ func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 	if path == term.StandardInput {
 		return term.Usagef("--from writes a file, not standard output")
 	}
-	if b.signIn.tenant != "" {
-		return term.Usagef("--from writes all tenants; miruvor tenant restore takes one of them")
+	if t := b.signIn.tenant; t == auth.DefaultTenant || t != "" && b.revision != 0 {
+		return term.Usagef("--from writes all tenants, or with --at one other than %s",
+			auth.DefaultTenant)
 	}
 	past, err := offline.FindPast(cmd, b.from)
 	if err != nil {
 		return err
 	}
+	past.Tenant = b.signIn.tenant
 	if err := b.at.ResolveIn(cmd, &b.revision, &past); err != nil {
 		return err
 	}
-	var sum backup.Summary
+	var made backup.Replayed
 	err = tempfile.CreateWhole(path, func(file *os.File) error {
 		return b.recipients.Encrypt(file, func(w io.Writer) (err error) {
-			sum, err = past.Write(cmd.Context(), w, kv.Revision(b.revision), filepath.Dir(path))
+			made, err = past.Write(cmd.Context(), w, kv.Revision(b.revision), filepath.Dir(path))
 			return err
 		})
 	})
 	if err != nil {
 		return err
 	}
-	return offline.PrintBackup(cmd.OutOrStdout(), b.output, path, sum)
+	offline.PrintCoverage(cmd.ErrOrStderr(), &made)
+	return offline.PrintReplayed(cmd.OutOrStdout(), b.output, path, &made)
 }
 
 // toOutput writes the backup to standard output, and nothing else.

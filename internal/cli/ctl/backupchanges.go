@@ -20,7 +20,7 @@ func newBackupChanges() *cobra.Command {
 		Short: "Print the changes that are kept between the backups",
 		Long: `Print the changes that nodes with --backup-history have kept in a bucket or a folder,
 the oldest first. That needs no cluster. It finds the revision of a mistake; miruvor backup
---from then writes the keys as they were before it. The changes of tenants are not kept.`,
+--from then writes the keys as they were before it. It leaves out the tenants.`,
 		Example: `  miruvor backup changes s3://bucket/prefix --prefix app/
   miruvor backup changes /mnt/backups --revision 81000 -o json`,
 		Args: cobra.ExactArgs(1),

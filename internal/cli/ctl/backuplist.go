@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"io"
 	"text/tabwriter"
 	"time"
 
@@ -48,6 +49,9 @@ type archivedJSON struct {
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
 	// InFuture is true if Time is ahead of this machine's clock, see archive.InFuture.
 	InFuture bool `json:"in_future,omitempty"`
+	// History and Journal tell which files of changes follow it.
+	History bool `json:"history,omitempty"`
+	Journal bool `json:"journal,omitempty"`
 }
 
 func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
@@ -68,8 +72,10 @@ func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	list := make([]archivedJSON, len(files))
 	for i, f := range files {
-		inFuture := archive.InFuture(f.Time)
-		list[i] = archivedJSON{f.Name, f.Time, f.Revision, f.Bytes, f.Cluster, inFuture}
+		list[i] = archivedJSON{
+			f.Name, f.Time, f.Revision, f.Bytes, f.Cluster, archive.InFuture(f.Time),
+			f.HasHistory, f.HasJournal,
+		}
 	}
 	out := cmd.OutOrStdout()
 	if l.output.Value == term.OutputJSON {
@@ -95,7 +101,28 @@ func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 				"of the nodes and of this machine\n", b.Name)
 		}
 	}
+	printGaps(cmd.ErrOrStderr(), files)
 	return err
+}
+
+// printGaps names the backups that lack a file of changes, where others have one.
+func printGaps(out io.Writer, files []archive.File) {
+	var histories, journals bool
+	for _, f := range files {
+		histories, journals = histories || f.HasHistory, journals || f.HasJournal
+	}
+	for i, next := range files[1:] {
+		f := files[i]
+		if f.Owner != next.Owner {
+			continue
+		}
+		if histories && !f.HasHistory && f.Revision < next.Revision {
+			fmt.Fprintf(out, "miruvor: no history follows %s\n", f.Name)
+		}
+		if journals && !f.HasJournal {
+			fmt.Fprintf(out, "miruvor: no journal of tenants follows %s\n", f.Name)
+		}
+	}
 }
 
 // ask asks the cluster for the address of its backups.

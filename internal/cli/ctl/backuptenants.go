@@ -48,9 +48,10 @@ func (b *backupCommand) download(
 		sum, err = backup.Read("backup", io.TeeReader(r, w), backup.Sink{Progress: bar.Set})
 		return err
 	})
-	if bar.End(); b.revision != 0 && sum.Tenants.Count > 0 {
+	if bar.End(); b.revision != 0 && sum.Users > 0 && b.signIn.tenant == "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: the tenants are as of now, since each has "+
-			"its own revisions; --tenant NAME writes the past of one")
+			"its own revisions; --tenant NAME writes the past of one. A prefix whose keys were "+
+			"claimed after that revision is as of then, and no tenant")
 	}
 	return sum, err
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type restoreCommand struct {
 	yes              bool
 	from, user, to   string
 	quotaBytes, bump int64
+	at               *term.At
 }
 
 func newTenantRestore() *cobra.Command {
@@ -33,7 +35,7 @@ func newTenantRestore() *cobra.Command {
 		Short: "Replace a tenant's data by a backup, or create a tenant from one",
 		Long: `Give a tenant the keys and leases of a backup, while other tenants run. FILE is the
 backup of a tenant or a cluster, or a snapshot of etcd. It may also be -, or the bucket
-or folder of scheduled backups.
+or folder of scheduled backups. From these, --at takes the keys of a time.
 
 A tenant that exists loses all its data, and keeps its users and limits. Its revision
 grows by 10 million and is compacted, so that clients list again. A new tenant continues
@@ -43,6 +45,7 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 		Example: `  miruvor backup shop.backup --tenant shop
   miruvor tenant restore shop shop.backup
   miruvor tenant restore shop-copy s3://bucket/prefix --from-tenant shop
+  miruvor tenant restore shop s3://bucket/prefix --at '2026-05-17 14:30'
   miruvor tenant restore kube1 etcd-snapshot.db --for kube1-apiserver`,
 		RunE: c.restore,
 	}, 2)
@@ -53,6 +56,7 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 	term.AddSize(flags, &c.quotaBytes, "quota", 0, "new limit for keys and values")
 	flags.Int64Var(&c.bump, "bump-revision", 0, "skip this many revisions, and compact")
 	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	c.at = term.AddAt(cmd, "keys as of this time")
 	offline.AddDecryption(cmd)
 	return cmd
 }
@@ -61,11 +65,7 @@ func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
 	if c.bump < 0 {
 		return term.Usagef("--bump-revision is %d, it must not be negative", c.bump)
 	}
-	err := c.confirm(cmd, args[0], "by "+args[1])
-	if err != nil && !errors.Is(err, kv.ErrTenantNotFound) {
-		return err
-	}
-	in, err := offline.OpenBackup(cmd, args[1])
+	in, err := c.openConfirmed(cmd, args[0], args[1])
 	if err != nil {
 		return err
 	}
@@ -79,6 +79,27 @@ func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
 	}
 	job.Body = in
 	return c.run(cmd, job, term.Field{"file", in.Label(args[1])})
+}
+
+// openConfirmed opens the backup, if the user agrees. With --at it first tells what it has found.
+func (c *restoreCommand) openConfirmed(
+	cmd *cobra.Command, name, path string,
+) (in *term.Input, err error) {
+	if c.at.Given() {
+		if in, err = offline.OpenTenantAt(cmd, path, cmp.Or(c.from, name), c.at); err != nil {
+			return nil, err
+		}
+	}
+	switch err := c.confirm(cmd, name, "by "+path); {
+	case err != nil && !errors.Is(err, kv.ErrTenantNotFound):
+		if in != nil {
+			in.Close()
+		}
+		return nil, err
+	case in == nil:
+		return offline.OpenBackup(cmd, path)
+	}
+	return in, nil
 }
 
 func newTenantRewind() *cobra.Command {

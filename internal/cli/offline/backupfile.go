@@ -30,9 +30,11 @@ type backupJSON struct {
 	Time     time.Time    `json:"time"`
 	Users    int          `json:"users"`
 
-	Owner   *auth.TenantSettings `json:"tenant,omitempty"`
-	Tenants backup.TenantTotals  `json:"tenants,omitzero"`
-	// Sections are listed by check alone.
+	Owner    *auth.TenantSettings `json:"tenant,omitempty"`
+	Tenants  backup.TenantTotals  `json:"tenants,omitzero"`
+	Coverage backup.Coverage      `json:"tenants_as_of,omitzero"`
+	// Omitted and Sections are listed by check alone.
+	Omitted  []string      `json:"omitted_tenants,omitempty"`
 	Sections []sectionJSON `json:"tenant_list,omitempty"`
 }
 
@@ -47,14 +49,17 @@ func describeBackup(file string, sum backup.Summary) backupJSON {
 
 // PrintBackup prints the summary of a backup.
 func PrintBackup(out io.Writer, form *term.Choice, file string, sum backup.Summary) error {
-	return printBackup(out, form, file, sum, nil)
+	return PrintReplayed(out, form, file, &backup.Replayed{Summary: sum})
 }
 
-func printBackup(
-	out io.Writer, form *term.Choice, file string, sum backup.Summary, tenants sections,
-) error {
-	b := describeBackup(file, sum)
-	b.Sections = tenants
+// PrintReplayed is PrintBackup for one that was made from an archive.
+func PrintReplayed(out io.Writer, form *term.Choice, file string, made *backup.Replayed) error {
+	b := describeBackup(file, made.Summary)
+	b.Coverage = made.Coverage
+	return b.print(out, form, made.AuthEnabled)
+}
+
+func (b *backupJSON) print(out io.Writer, form *term.Choice, authEnabled bool) error {
 	if form.Value == term.OutputJSON {
 		return term.PrintJSON(out, b)
 	}
@@ -63,7 +68,7 @@ func printBackup(
 		{"revision", int64(b.Revision)},
 		{"keys", b.Keys},
 		{"leases", b.Leases},
-		{"users", describeUsers(sum.Users, sum.AuthEnabled)},
+		{"users", describeUsers(b.Users, authEnabled)},
 		{"bytes", b.Bytes},
 		{"sha256", b.SHA256},
 		{"cluster", b.Cluster},
@@ -132,14 +137,23 @@ func checkBackup(cmd *cobra.Command, form *term.Choice, path string) error {
 	if head, _ := from.Peek(etcdfile.HeadBytes); etcdfile.Begins(head) {
 		return checkSnapshot(cmd, form, in.Label(path), in, from)
 	}
+	if _, ok := backup.PeekJournal(from); ok {
+		return term.Ended(cmd.Context(), checkJournal(cmd, form, in.Label(path), from))
+	}
 	bar := term.NewMeter(cmd.ErrOrStderr(), "bytes", in.Size)
 	var tenants sections
-	sum, err := backup.Read(in.Name, from, backup.Sink{Progress: bar.Set, Tenant: tenants.add})
+	var listed []auth.Tenant
+	sum, err := backup.Read(in.Name, from, backup.Sink{
+		Progress: bar.Set, Tenant: tenants.add,
+		Users: func(t *auth.Tables) error { listed = t.Tenants; return nil },
+	})
 	bar.End()
 	if err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
-	if err := printBackup(cmd.OutOrStdout(), form, in.Label(path), sum, tenants); err != nil {
+	b := describeBackup(in.Label(path), sum)
+	b.Sections, b.Omitted = tenants, tenants.lack(listed)
+	if err := b.print(cmd.OutOrStdout(), form, sum.AuthEnabled); err != nil {
 		return err
 	}
 	return printVerdict(cmd.OutOrStdout(), form, in.Label(path), "is sound")

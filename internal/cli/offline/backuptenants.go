@@ -2,6 +2,9 @@ package offline
 
 import (
 	"fmt"
+	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -33,6 +36,16 @@ func (s *sections) add(t backup.Tenant) backup.Sink {
 	}
 }
 
+// lack returns the names of the tenants that have no section.
+func (s *sections) lack(listed []auth.Tenant) (names []string) {
+	for _, t := range listed {
+		if !slices.ContainsFunc(*s, func(has sectionJSON) bool { return has.Name == t.Name }) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
 // ownerFields says whose keys a file has, if it is a tenant's.
 func ownerFields(s *auth.TenantSettings) []term.Field {
 	if s == nil {
@@ -52,8 +65,11 @@ func (b *backupJSON) tenantFields() []term.Field {
 		fields = append(fields, term.Field{name, fmt.Sprintf(format, args...)})
 	}
 	if t := b.Tenants; t.Count > 0 {
-		add("tenants", "%d, with %d keys and %d leases, as of the backup that began at %s",
-			t.Count, t.Keys, t.Leases, b.Time.Format(time.RFC3339))
+		text := fmt.Sprintf("%d, with %d keys and %d leases", t.Count, t.Keys, t.Leases)
+		if n := len(b.Coverage.Except); n > 0 && !b.Coverage.At.IsZero() {
+			text += fmt.Sprintf("; not as of %s: %d", formatTime(b.Coverage.At), n)
+		}
+		add("tenants", "%s", text)
 	}
 	if n := b.Tenants.Omitted; n > 0 {
 		add("omitted", "%d of the tenants, which were deleted or lost, could not be read, or had "+
@@ -63,5 +79,57 @@ func (b *backupJSON) tenantFields() []term.Field {
 		add("tenant", "%q at revision %d, with %d keys and %d leases", s.Name, int64(s.Revision),
 			s.Keys, s.Leases)
 	}
+	for _, name := range b.Omitted {
+		add("tenant", "%q is omitted", name)
+	}
 	return fields
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z") }
+
+// PrintCoverage says as of when the tenants of a backup from an archive are.
+func PrintCoverage(out io.Writer, made *backup.Replayed) {
+	c := &made.Coverage
+	var states []string
+	names := map[string][]string{}
+	for _, t := range c.Except {
+		state := describeAsOf(t, c.At)
+		if names[state] == nil {
+			states = append(states, state)
+		}
+		names[state] = append(names[state], fmt.Sprintf("%q", t.Name))
+	}
+	all := made.Tenants.Count + made.Tenants.Omitted
+	if made.Owner != nil {
+		all = 1
+	}
+	if exact := all - len(c.Except); exact > 0 {
+		fmt.Fprintf(out, "miruvor: tenants as of %s, exactly: %d of %d\n", formatTime(c.At), exact,
+			all)
+	}
+	for _, state := range states {
+		fmt.Fprintf(out, "miruvor: tenants %s: %s\n", state, strings.Join(names[state], ", "))
+	}
+	if !c.UsersAt.IsZero() {
+		fmt.Fprintf(out, "miruvor: users, settings and the list of tenants may lack the changes "+
+			"after %s\n", formatTime(c.UsersAt))
+	}
+}
+
+// samplingLag is what a tenant may lack only because the times of revisions are sampled.
+const samplingLag = 300 * time.Millisecond
+
+func describeAsOf(t backup.TenantAsOf, wanted time.Time) string {
+	lag := wanted.Sub(t.At).Round(time.Millisecond)
+	switch {
+	case t.Lost:
+		return "that are lost, since these files lack their keys"
+	case t.FromBackup:
+		return "as of the backup that began at " + formatTime(t.At)
+	case lag < 0:
+		return fmt.Sprintf("as of %s, which is %v later", formatTime(t.At), -lag)
+	case lag <= samplingLag:
+		return fmt.Sprintf("that may lack the writes of the last %v", samplingLag)
+	}
+	return fmt.Sprintf("as of %s, which is %v earlier", formatTime(t.At), lag)
 }

@@ -26,8 +26,8 @@ func newCheck() *cobra.Command {
 the checksums and the consistency of the Raft log and the storage engine, and lists
 every problem with its file. The file DIVERGED, which keeps a node from starting, is one.
 Of a backup or a snapshot of etcd, which may come from standard input (-), it verifies
-every byte and prints a summary. Nothing is changed. The exit code is 1 if there is a
-problem.`,
+every byte and prints a summary. Of a journal, it tells which changes of tenants it has.
+Nothing is changed. The exit code is 1 if there is a problem.`,
 		Example: `  miruvor check miruvor-data/n1
   miruvor check miruvor-monday.backup
   miruvor check file:///mnt/backups    # the newest backup in a folder

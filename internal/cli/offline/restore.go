@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -36,8 +37,9 @@ again. Users and roles come along, with their passwords, and authentication is e
 it was. With --without-users everybody may do everything until it is enabled again, and a
 cluster with tenants serves no keys until then. For a lost password, see miruvor reset-root.
 
-Tenants come along too, and --bump-revision applies to each. With --at or --revision they
-are as of a backup, whose time is printed. For one tenant, see miruvor tenant restore.
+Tenants come along too, and --bump-revision applies to each. With --at they are as of that
+time, and with --revision as of the last time at which the keys outside them had it. Each
+tenant that is not is named. For one tenant, see miruvor tenant restore.
 
 A snapshot of etcd brings its history, so watches go on where they were. After a backup
 of Miruvor, earlier revisions count as compacted.
@@ -57,6 +59,8 @@ type restoreCommand struct {
 	withoutUsers bool
 	ifEmpty      bool
 	output       *term.Choice
+	// coverage is set by open.
+	coverage backup.Coverage
 }
 
 func newRestore() *cobra.Command {
@@ -185,6 +189,7 @@ func (r *restoreCommand) print(
 ) error {
 	out := cmd.OutOrStdout()
 	b := describeBackup(file, made.Summary)
+	b.Coverage = r.coverage
 	users, enabled := b.Users, made.AuthEnabled
 	if r.withoutUsers {
 		users, enabled = 0, false

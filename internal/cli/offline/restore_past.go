@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -22,11 +24,7 @@ func (r *restoreCommand) open(
 	if !r.at.Given() && r.revision == 0 {
 		return OpenBackup(cmd, place)
 	}
-	if info, err := os.Stat(place); place == term.StandardInput || err == nil && !info.IsDir() {
-		return nil, term.Usagef("--at and --revision need the bucket or folder of scheduled " +
-			"backups: a file has one revision. miruvor backup --at writes one from a cluster")
-	}
-	past, err := FindPast(cmd, place)
+	past, err := findPastOf(cmd, place)
 	if err != nil {
 		return nil, err
 	}
@@ -42,19 +40,56 @@ func (r *restoreCommand) open(
 	if err != nil {
 		return nil, err
 	}
-	file, err := filesort.Temporary(dir)
+	in, made, err := replay(cmd, past, place, kv.Revision(r.revision), dir)
+	r.coverage = made.Coverage
+	return in, err
+}
+
+// OpenTenantAt builds the backup of a tenant as of a time, in a temporary file.
+func OpenTenantAt(cmd *cobra.Command, place, tenant string, at *term.At) (*term.Input, error) {
+	past, err := findPastOf(cmd, place)
 	if err != nil {
 		return nil, err
 	}
-	sum, err := past.Write(cmd.Context(), file, kv.Revision(r.revision), dir)
-	if err == nil {
+	if tenant != auth.DefaultTenant {
+		past.Tenant = tenant
+	}
+	var revision int64
+	if err := at.ResolveIn(cmd, &revision, &past); err != nil {
+		return nil, err
+	}
+	in, _, err := replay(cmd, past, place, kv.Revision(revision), os.TempDir())
+	return in, err
+}
+
+// replay writes a backup as of a revision to a temporary file in dir.
+func replay(
+	cmd *cobra.Command, past archive.Past, place string, at kv.Revision, dir string,
+) (_ *term.Input, made backup.Replayed, _ error) {
+	file, err := filesort.Temporary(dir)
+	if err != nil {
+		return nil, made, err
+	}
+	if made, err = past.Write(cmd.Context(), file, at, dir); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
 		filesort.Discard(file)
-		return nil, term.Ended(cmd.Context(), err)
+		return nil, made, term.Ended(cmd.Context(), err)
 	}
-	return &term.Input{Reader: file, Name: place, File: file, Size: sum.Bytes}, nil
+	PrintCoverage(cmd.ErrOrStderr(), &made)
+	return &term.Input{Reader: file, Name: place, File: file, Size: made.Bytes}, made, nil
+}
+
+// findPastOf is FindPast for an argument that may also be a file.
+func findPastOf(cmd *cobra.Command, place string) (archive.Past, error) {
+	info, err := os.Stat(place)
+	if place == term.StandardInput || err == nil && !info.IsDir() && !archive.IsName(info.Name()) {
+		return archive.Past{}, term.Usagef("--at and --revision need the bucket or folder of " +
+			"scheduled backups: a file has one revision. miruvor backup --at writes one from a " +
+			"cluster")
+	}
+	return FindPast(cmd, place)
 }
 
 // FindPast returns the backups and changes in a place, with the command's keys to decrypt them.

@@ -71,7 +71,11 @@ func (a *At) Resolve(
 
 // ResolveIn is Resolve by the backups and changes in an archive.
 func (a *At) ResolveIn(cmd *cobra.Command, revision *int64, past *archive.Past) error {
-	past.Until = a.Time
+	if past.Until = a.Time; past.Tenant != "" { // the default tenant's revision would confuse
+		m, err := past.At(cmd.Context(), a.Time)
+		*revision = int64(m.Revision)
+		return err
+	}
 	return a.Resolve(cmd, revision, func() (timeline.Moment, error) {
 		return past.At(cmd.Context(), a.Time)
 	})
