@@ -118,10 +118,28 @@ func (c *cluster) refusesRestore(source string) {
 	}
 }
 
-// restoreAt follows undo.md, to a time between two scheduled backups.
+// restoreAt follows undo.md. Sometimes it restores single tenants first, by tenant-backup.md.
 func (c *cluster) restoreAt() {
+	at, past := c.archivedTime()
+	if c.rng.IntN(2) == 0 {
+		for _, o := range c.someTenants() {
+			line := fmt.Sprintf("tenant restore %s %s --at %s", o.tenant, archiveName, at)
+			c.replaceData(o, past[o], line)
+		}
+		c.check()
+	}
+	c.restoreFrom(archiveName + " --at " + at)
+	c.returnTo(past)
+}
+
+// archivedTime returns a time between two scheduled backups, and the ledgers of then. With users,
+// that is just after a change of tenants.
+func (c *cluster) archivedTime() (string, ledgers) {
 	c.finishUpgrade() // older releases keep no changes of tenants
 	c.awaitScheduled()
+	if c.has(users) {
+		pick(c.rng, []func(){c.claim, c.renewShards})()
+	}
 	c.write()
 	at, past := c.awaitTime(c.owners...), c.ledgers()
 	c.write()
@@ -129,8 +147,7 @@ func (c *cluster) restoreAt() {
 		c.awaitScheduled()
 		c.awaitScheduled() // by now the changes up to the one before are stored
 	})
-	c.restoreFrom(archiveName + " --at " + at)
-	c.returnTo(past)
+	return at, past
 }
 
 func (c *cluster) restoreAtCarelessly() {
