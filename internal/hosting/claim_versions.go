@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -41,37 +40,45 @@ func (c *versionCopy) close() {
 	}
 }
 
-// begin copies all versions so far, but no history up to the revision retired. A watch from the
-// first revision tells the floor.
+// begin copies all versions so far, but no history up to the revision retired.
 func (c *versionCopy) begin(ctx context.Context, retired kv.Revision) error {
-	if c.floor = retired; retired != 0 {
-		switch err := c.copyFloor(ctx); {
-		case err == nil:
-			return c.watch(ctx, retired+1)
-		case !errors.Is(err, kv.ErrCompacted):
-			return err
-		}
-		c.floor = 0
+	c.floor = retired
+	err := c.findFloor(ctx)
+	if err == nil && c.floor != 0 {
+		err = c.copyFloor(ctx)
 	}
-	err := c.watch(ctx, kv.FirstRevision)
-	if c.floor == 0 || c.through != 0 {
-		return err
+	if err == nil {
+		err = c.watch(ctx, max(c.floor, retired+1))
 	}
-	c.close()
-	if err := c.copyFloor(ctx); err != nil {
-		return err
-	}
-	return c.watch(ctx, c.floor)
-}
-
-func (c *versionCopy) watch(ctx context.Context, from kv.Revision) (err error) {
-	if c.stream, err = c.from.Watch(ctx); err != nil {
-		return err
-	}
-	if _, err := c.stream.Add(kv.WatchRequest{Range: c.keys, From: from}); err != nil {
+	if err != nil {
 		return err
 	}
 	return c.catchUp(ctx)
+}
+
+// findFloor raises the floor until no shard refuses a watch from there. Their floors differ if a
+// recovery has kept a compaction in only some.
+func (c *versionCopy) findFloor(ctx context.Context) error {
+	for {
+		if err := c.watch(ctx, max(c.floor, kv.FirstRevision)); err != nil {
+			return err
+		}
+		c.stream.Progress()
+		resp, err := c.stream.Next(ctx)
+		if err != nil || resp.Compacted <= c.floor {
+			return err
+		}
+		c.floor = resp.Compacted
+	}
+}
+
+// watch replaces the stream.
+func (c *versionCopy) watch(ctx context.Context, from kv.Revision) (err error) {
+	c.close()
+	if c.stream, err = c.from.Watch(ctx); err == nil {
+		_, err = c.stream.Add(kv.WatchRequest{Range: c.keys, From: from})
+	}
+	return err
 }
 
 // catchUp copies all that the source had at the call.
@@ -82,7 +89,6 @@ func (c *versionCopy) catchUp(ctx context.Context) error {
 			return err
 		}
 		if resp.Compacted != 0 {
-			c.floor = resp.Compacted
 			return kv.Because(kv.ErrConflict, "a compaction has overtaken the copy; try again")
 		}
 		if c.atFloor != nil && (len(resp.Events) == 0 || resp.Events[0].KV.ModRevision > c.floor) {
