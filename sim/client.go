@@ -155,7 +155,7 @@ var errGaveUp = fmt.Errorf("%w: the client gave up", kv.ErrUncertain)
 
 // replied sends a worker's reply to the client.
 func (c *cluster) replied(n *node, r *worker.Reply) {
-	if d := c.driven; d != nil {
+	if d := c.driven; d != nil && r.ID < placeID {
 		d.options.Replied(d.Node(n.id), r)
 		return
 	}

@@ -29,6 +29,8 @@ type Options struct {
 	Mutant mutant.Mutant
 	// Pebble uses the storage engine of real nodes.
 	Pebble bool
+	// Recovers prepares for Cluster.Recover: nodes store their maps, and move replicas.
+	Recovers bool
 	// Replied is called with each reply of a worker, Stopped when a process has ended.
 	Replied func(n *Node, r *worker.Reply)
 	Stopped func(n *Node)
@@ -61,6 +63,10 @@ func NewCluster(o Options) *Cluster {
 		ReadMode: o.ReadMode, Mutant: o.Mutant, Sizes: Sizes{Segment: ampleSizes().Segment},
 		Net: Net{Ordered: true},
 	})
+	if o.Recovers {
+		c.cfg.Recover, c.cfg.Shape.Replicas = true, o.Layout.Replicas
+		c.repairs = map[kv.NodeID]*leaseRepair{}
+	}
 	c.exact = true
 	d := &Cluster{c: c, options: o}
 	c.driven = d

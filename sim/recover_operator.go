@@ -23,6 +23,7 @@ type Way string
 const (
 	WayPlan    Way = "a plan"
 	WayAlone   Way = "one node"
+	WayInPlace Way = "in place"
 	WayRefused Way = "refused"
 )
 
@@ -195,7 +196,7 @@ func (r *recoveryRun) interrupted(n *node, command func(repair.Disk) error) {
 			}
 			return nil
 		}))
-		if r.must(command(d)); len(images) == 0 || r.chance(0.5) {
+		if r.must(command(d)); len(images) == 0 || r.exact || r.chance(0.5) {
 			n.store = n.crashed(0)
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -73,7 +74,7 @@ func (c *mapChanges) addTenant(via *node, m *placement.Map) {
 }
 
 func (c *mapChanges) removeTenant(via *node, m *placement.Map, id kv.ShardID) {
-	next, err := m.RemoveTenant(id)
+	next, err := tenancy.Discard(id)(m)
 	c.must(err)
 	c.trace.sayf("%v asks to remove the tenant %v", via.id, id)
 	c.tenant(id).leaving = true

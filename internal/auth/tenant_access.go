@@ -14,8 +14,6 @@ type Host interface {
 	kv.Tenant
 	kv.TenantAdmin
 	hosting.Node
-	// DescribeTenant is TenantShards with states, for one tenant. The list is empty if it is gone.
-	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	// Use comes before a feature is stored, and bars a downgrade. It refuses during an upgrade.
 	Use(ctx context.Context, f feature.Feature) error
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.

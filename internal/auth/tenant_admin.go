@@ -92,7 +92,7 @@ func (k *Keeper) DeleteTenant(ctx context.Context, name string) (err error) {
 	t, err := v.tables.Tenant(name)
 	if err != nil {
 		for _, s := range slices.Backward(k.shardMap().Tenants) {
-			if s.Tenant.Name == name {
+			if !s.Tenant.State.IsCurrent() && s.HasName(name) {
 				return k.tenants.Change(ctx, tenancy.Discard(s.ID))
 			}
 		}

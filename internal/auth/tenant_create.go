@@ -49,8 +49,8 @@ func (n *NewTenant) fill(s placement.Settings) *hosting.Fill {
 }
 
 // CreateTenant creates a tenant, and then gives it its users. It needs the role root. It returns
-// kv.ErrTenantExists and ErrNotEnabled. A tenant that had lost its shard can adopt another; it
-// keeps its ID and users.
+// kv.ErrTenantExists and ErrNotEnabled. A tenant that had lost its shard can adopt another, or
+// claim its prefix again; it keeps its ID and users.
 func (k *Keeper) CreateTenant(ctx context.Context, n NewTenant) (_ Tenant, err error) {
 	ctx, a := k.audit(ctx, "CreateTenant")
 	a.text("name", n.Name)
@@ -64,10 +64,15 @@ func (k *Keeper) CreateTenant(ctx context.Context, n NewTenant) (_ Tenant, err e
 	}
 	if old, missing := v.tables.Tenant(n.Name); missing == nil && n.Adopt {
 		old.ID = old.Identity()
-		if old.Shard, err = k.adopt(ctx, old.Settings(0)); err != nil {
+		if old.Shard, err = k.tenants.Adopt(ctx, old.Settings(0)); err != nil {
 			return Tenant{}, err
 		}
 		return old, k.change(ctx, JoinTenant(n.Name, n.Users), a.auditEntry)
+	}
+	if s := tenancy.Current(v.shards, n.Name); s != nil && s.Tenant.Lost && len(n.Prefix) > 0 {
+		t := n.entry(0)
+		t.Shard, err = k.tenants.Claim(ctx, t.Settings(n.QuotaBytes))
+		return t, err
 	}
 	t, err := k.create(ctx, v, &n, a.auditEntry)
 	if errors.Is(err, kv.ErrTenantExists) {
@@ -106,7 +111,7 @@ func (k *Keeper) create(
 	switch settings := t.Settings(n.QuotaBytes); {
 	case err != nil:
 	case n.Adopt:
-		t.Shard, err = k.adopt(ctx, settings)
+		t.Shard, err = k.tenants.Adopt(ctx, settings)
 	case len(n.Prefix) > 0:
 		t.Shard, err = k.tenants.Claim(ctx, settings)
 	default:
@@ -179,18 +184,6 @@ func (n *NewTenant) addUsers(shard kv.ShardID) Change {
 		}
 		return All(AddUser(n.Name, n.PasswordHash), JoinTenant(n.Name, []string{n.Name}))(t)
 	}
-}
-
-// adopt gives a tenant the newest detached shard of its name.
-func (k *Keeper) adopt(ctx context.Context, to placement.Settings) (kv.ShardID, error) {
-	s := tenancy.Detached(k.shardMap(), to.Name)
-	if s == nil {
-		return 0, kv.Invalid("there is no detached shard named %q to adopt", to.Name)
-	}
-	if _, err := k.tenants.FirstKey(ctx, s.ID); err != nil { // an unfinished copy refuses
-		return 0, err
-	}
-	return s.ID, k.tenants.Change(ctx, tenancy.Adopt(s.ID, to))
 }
 
 // discardEmpty removes a detached shard, which may be nil. It refuses one that has had keys.

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/hosting"
@@ -33,12 +34,12 @@ type mortalHost struct {
 	*fakehost.Host
 	steps  atomic.Int64
 	cutOff atomic.Bool
-	// leaderless shards take no fence, and an upgrading cluster has no catalog.
+	// A leaderless first tenant takes no fence, and an upgrading cluster has no catalog.
 	leaderless, upgrading atomic.Bool
 }
 
-func (m *mortalHost) Fence(context.Context, kv.ShardID, wire.Fence) error {
-	if m.leaderless.Load() {
+func (m *mortalHost) Fence(_ context.Context, shard kv.ShardID, _ wire.Fence) error {
+	if m.leaderless.Load() && shard == kv.FirstTenant {
 		return kv.ErrNoLeader
 	}
 	return nil
@@ -227,6 +228,17 @@ func TestDetachedDataIsKept(t *testing.T) {
 		if h.count("t", "") != 1 {
 			h.t.Error("the key is lost")
 		}
+	})
+}
+
+func TestDetachedShardBesideItsTenant(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
+		kept := placement.RecoveredName(h.addDetached("t"))
+		h.is(h.here.DeleteTenant(h.by("root"), placement.RecoveredName(h.addDetached("t"))), nil)
+		h.is(h.create(h.here, auth.NewTenant{Name: kept, Adopt: true}), nil)
+		h.is(h.put("t", "a"), nil)
+		h.expectTenants(2)
 	})
 }
 

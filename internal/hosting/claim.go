@@ -53,6 +53,9 @@ func (m *Manager) Claim(ctx context.Context, s placement.Settings) (kv.ShardID, 
 	if err := c.checkImports(ctx); err != nil { // a refusal should cost no shard
 		return 0, err
 	}
+	if err := c.replaceLost(ctx); err != nil {
+		return 0, err
+	}
 	shard, err := m.Fill(ctx, &c.fill)
 	if err != nil {
 		return 0, err

@@ -23,7 +23,11 @@ func (m *Manager) clear(ctx context.Context, shard kv.ShardID) (kv.Revision, err
 	if err != nil {
 		return 0, err
 	}
-	c := clearing{m.cfg.Runtime, store, kv.PrefixRange(s.Tenant.Prefix), s.Tenant.Claimed}
+	upTo, err := m.lastOfCopy(ctx, store, s)
+	if err != nil {
+		return 0, err
+	}
+	c := clearing{m.cfg.Runtime, store, kv.PrefixRange(s.Tenant.Prefix), upTo}
 	req := kv.RangeRequest{Range: c.keys, BytesMax: pageBytes}
 	err = eachPage(ctx, store, req, func(page []kv.KeyValue) error { return c.delete(ctx, page) })
 	if err != nil {
@@ -65,7 +69,8 @@ func (c *clearing) delete(ctx context.Context, page []kv.KeyValue) error {
 		Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: keys}}},
 	})
 	if err == nil && !resp.Succeeded {
-		err = kv.Because(kv.ErrConflict, "the default tenant has newer keys in %v", keys)
+		err = kv.Because(kv.ErrConflict, "the default tenant has newer keys in %v; save "+
+			"and delete them with miruvor --tenant default", keys)
 	}
 	return err
 }

@@ -47,6 +47,9 @@ func (m *Manager) Fill(ctx context.Context, f *Fill) (shard kv.ShardID, err erro
 			err = f.Finish(ctx, shard)
 		}
 		if err == nil {
+			err = m.seal(ctx, shard)
+		}
+		if err == nil {
 			return m.Change(ctx, tenancy.Commit(shard, f.Outcome))
 		}
 		if m.cfg.Node.ShardMap().HasRemoved(shard) {

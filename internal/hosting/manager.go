@@ -17,6 +17,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
@@ -26,7 +27,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/sched"
-	"sync/atomic"
 )
 
 // Node is the local node. Its methods time out by themselves.
@@ -37,6 +37,8 @@ type Node interface {
 	Mode() (wire.Mode, uint64)
 	// Tenant is that of kv.TenantAdmin.
 	Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error)
+	// DescribeTenant lists a tenant's shard with its state, unless the map lacks it.
+	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	// ShardMap returns the node's map, and RefreshMap makes that as new as the cluster's.
 	ShardMap() *placement.Map
 	RefreshMap(ctx context.Context) error

@@ -37,10 +37,11 @@ var ErrTenantExists = errors.New("the tenant exists already")
 // ErrRerouted refuses a request whose tenant has to be chosen again. It has had no effect.
 var ErrRerouted = errors.New("the keys are passing to another shard")
 
-// ErrTenantLost is a tenant of which a recovery found no replica. To its clients, an empty store
-// would mean that all keys were deleted.
-var ErrTenantLost = errors.New("the tenant's keys were lost with all its replicas; " +
-	"miruvor tenant restore brings them back from a backup")
+// ErrTenantLost is a tenant of which a recovery found no replica, or no end of its claim. To its
+// clients, an empty store would mean that all keys were deleted.
+var ErrTenantLost = errors.New("the tenant's keys were lost in a recovery; miruvor tenant " +
+	"restore brings them back from a backup. If it was being claimed or restored, first try " +
+	"miruvor tenant create with --adopt, then with --prefix")
 
 // IsTenant reports whether s is the shard of a tenant other than the default one.
 func (s ShardID) IsTenant() bool { return s >= FirstTenant }
@@ -90,6 +91,8 @@ type TenantState struct {
 	Bytes     int64   `json:"bytes,omitempty"`
 	Measuring bool    `json:"measuring,omitempty"`
 	Alarms    []Alarm `json:"alarms,omitempty"`
+	// Sealed means that the replica has a fence, as it gets when its job has filled it.
+	Sealed bool `json:"sealed,omitempty"`
 }
 
 // TenantsStatus sums up the tenants in a node's shard map.

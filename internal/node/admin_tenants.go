@@ -26,7 +26,7 @@ func (n *Node) updateTenants(m *placement.Map) {
 	}
 	for i := range m.Tenants {
 		id := m.Tenants[i].ID
-		if all[id] = old[id]; all[id] == nil {
+		if all[id] = old[id]; all[id] == nil || all[id].lost != m.Tenants[i].Tenant.Lost {
 			all[id] = &Tenant{
 				node: n, store: n.store.of(id), mode: n.tenantModes.of(id),
 				lost: m.Tenants[i].Tenant.Lost,

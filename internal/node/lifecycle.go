@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // This file carries out the steps of package lifecycle. It decides nothing.
@@ -94,6 +96,11 @@ func (m *membership) awaitIDs(ctx context.Context) (*lifecycle.Description, erro
 			return nil, m.markIfForked(step.Stop)
 		case step.Open != nil:
 			return step.Open, nil
+		case step.Resume != nil:
+			if err := m.resume(step.Resume); err != nil {
+				return nil, err
+			}
+			continue
 		case step.Join != nil:
 			m.askToJoin(ctx, step.Join)
 			continue
@@ -106,6 +113,18 @@ func (m *membership) awaitIDs(ctx context.Context) (*lifecycle.Description, erro
 		}
 	}
 	return nil, context.Cause(ctx)
+}
+
+// resume ends a recovery of the system shard without a plan.
+func (m *membership) resume(newest *placement.Map) error {
+	warnings, err := repair.Resume(m.dir, m.engine, m.raftlog, newest)
+	if err != nil {
+		return err
+	}
+	for _, text := range warnings {
+		m.log.Warn("the recovery has interrupted a change of tenants", "detail", text)
+	}
+	return m.load()
 }
 
 // step carries out the next step of a node that is open. An error ends the node.

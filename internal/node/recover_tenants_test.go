@@ -10,7 +10,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -88,6 +90,38 @@ func TestRecoverTenants(t *testing.T) {
 			c.checkStopped()
 		})
 	}
+}
+
+// The last replica of the system shard has missed a map that n4 has: that of an unfinished claim.
+func TestRecoverFromStaleSystemShard(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 4, Cluster{Replicas: 3}, Config{Durability: DurabilityOS, hooks: steady})
+	c.awaitAll()
+	addTenant(t, c.nodes[0], 0)
+	c.stop(2)
+	const job = tenancy.Job(1)
+	claim := placement.Settings{Name: "a", Prefix: []byte("/a/")}
+	c.await("the claim", func() error {
+		room, err := c.nodes[3].Room(t.Context())
+		if err != nil {
+			return err
+		}
+		return c.nodes[3].ChangeMap(t.Context(), job.Begin(claim, 0, room))
+	})
+	c.stop(0)
+	c.stop(1)
+	shard := job.Shard(c.nodes[3].ShardMap()).ID
+	c.recoverShards(2, repair.Loss{Nodes: []string{"n1", "n2"}})
+	c.await("the recovered map", func() error { return c.nodes[3].RefreshMap(t.Context()) })
+	for _, n := range c.nodes[2:] {
+		if _, err := n.Tenant(t.Context(), shard); !errors.Is(err, kv.ErrTenantLost) {
+			t.Fatalf("before its adoption: %v", err)
+		}
+	}
+	c.await("a change of the map", func() error {
+		return c.nodes[3].ChangeMap(t.Context(), tenancy.Adopt(shard, claim))
+	})
+	tenantOn(t, c.nodes[3], shard)
 }
 
 func TestRecoverWithoutAllTenants(t *testing.T) {

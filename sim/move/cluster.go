@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -36,6 +37,8 @@ type cluster struct {
 	cuts int
 	// hidden keeps clients away.
 	hidden bool
+	// recovers is sim.Options.Recovers. While halted, no node starts.
+	recovers, halted bool
 	// saves counts the calls of follow.Config.Save.
 	saves int
 	// started, unless it is nil, is called with each new process.
@@ -62,9 +65,10 @@ func (w *world) found(name string, shards int, source *cluster) *cluster {
 func (c *cluster) build(layout placement.Layout) {
 	w, o := c.w, sim.Options{
 		Layout: layout, Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
-		Replied: func(n *sim.Node, r *worker.Reply) { *c.processes[n.ID-1].replies[r.ID-1] = *r },
-		Stopped: func(n *sim.Node) { c.processes[n.ID-1].dead = true },
-		Heard:   func(n *sim.Node, m worker.TenantMode) { c.processes[n.ID-1].hear(m) },
+		Recovers: c.recovers,
+		Replied:  func(n *sim.Node, r *worker.Reply) { *c.processes[n.ID-1].replies[r.ID-1] = *r },
+		Stopped:  func(n *sim.Node) { c.processes[n.ID-1].dead = true },
+		Heard:    func(n *sim.Node, m worker.TenantMode) { c.processes[n.ID-1].hear(m) },
 	}
 	o.Bounds.LogKeepEntries = pick(w.rng, []uint64{3, 1000})
 	c.Cluster, c.processes = sim.NewCluster(o), make([]*process, len(o.Layout.Nodes))
@@ -78,7 +82,7 @@ func (c *cluster) build(layout placement.Layout) {
 // startAll starts the nodes that are down.
 func (c *cluster) startAll() {
 	for _, n := range c.Nodes {
-		if !n.Runs() {
+		if !n.Runs() && !n.IsLost() && !c.halted {
 			c.start(n)
 		}
 	}
@@ -133,7 +137,13 @@ func (c *cluster) advance() {
 	}
 }
 
-func (c *cluster) anyProcess() *process { return pick(c.w.rng, c.processes) }
+// left returns the last process of each node that is not lost.
+func (c *cluster) left() []*process {
+	isLost := func(p *process) bool { return p.node.IsLost() }
+	return slices.DeleteFunc(slices.Clone(c.processes), isLost)
+}
+
+func (c *cluster) anyProcess() *process { return pick(c.w.rng, c.left()) }
 
 // try runs a step in any process.
 func (c *cluster) try(step func(*process) error) error {

@@ -25,10 +25,14 @@ import (
 //  3. A watch that resumes in a new tenant misses and repeats nothing.
 //  4. No lease ends early, and no key outlives its lease.
 //  5. Once the faults stop, no job is left, and the default tenant has no key of another.
+//  6. No job undoes a change of a tenant's limits.
+//
+// Odd seeds also lose a quorum at any moment, and recover: see recoverAndCheck.
 func RunHosting(seed uint64) Result {
 	return simulate(seed, func(w *world) {
 		r := &hostingRun{w: w, hosts: make([]*host, 4), lists: map[string]*list{}}
-		r.cluster = &cluster{w: w, name: "h", started: r.startHost}
+		r.served, r.given = map[kv.ShardID]bool{}, map[kv.ShardID]bool{}
+		r.cluster = &cluster{w: w, name: "h", started: r.startHost, recovers: seed%2 == 1}
 		r.operate()
 	})
 }
@@ -45,6 +49,7 @@ type hostingRun struct {
 	stopping bool
 	// In a faultless run, no job may time out.
 	faultless bool
+	disaster
 }
 
 // The clients of leased hold leases, and the tenant of replaced gets new shards. The keys and the
@@ -65,17 +70,26 @@ func (r *hostingRun) operate() {
 	layout.Shards = 1 + len(layout.SplitAt)
 	r.build(layout)
 	r.delayAtRandom()
-	r.eventually("a first key", func(p *process) error {
-		_, err := kv.Put(w.ctx, p, kv.PutRequest{Key: []byte(leased + "first")})
-		return err
-	})
+	for _, name := range []string{"a", "b"} {
+		r.eventually("a first key", func(p *process) error { return putOwner(p, name) })
+	}
 	w.calm = w.oneIn(4)
-	r.faultless = w.calm
+	if r.faultless = w.calm && !r.recovers; r.recovers {
+		r.planDisaster()
+	}
 	w.spawn(nil, w.strikeNowAndThen)
-	w.Parallel(append(r.clients(), r.addUsers,
+	r.work(r.addUsers, r.watcher(listKeys[0]), r.watcher(listKeys[1]), r.watcher(listKeys[2]))
+	if !r.recovers || r.recoverAndCheck() {
+		w.withoutFaults(r.finish)
+	}
+}
+
+// work runs the clients, the operators and more tasks, of which one sets r.stopping.
+func (r *hostingRun) work(more ...func()) {
+	r.stopping = false
+	r.w.Parallel(append(slices.Concat(r.clients(), more),
 		r.repeat(time.Second, r.toggleFleeting), r.repeat(1500*time.Millisecond, r.administer),
 		r.repeat(1500*time.Millisecond, r.administer), r.repeat(4*time.Second, r.reshape))...)
-	w.withoutFaults(r.finish)
 }
 
 // delayAtRandom gives each link its own latency, and at times keeps maps from the last node.
@@ -118,6 +132,9 @@ func (r *hostingRun) addUsers() {
 
 func (r *hostingRun) settle(prefix string) {
 	h := pick(r.w.rng, r.hosts)
+	if r.recovers && prefix == replaced { // its job goes on while the survivors fall behind
+		h = r.hosts[r.lost[0].ID-1]
+	}
 	r.w.spawn(h.process, func() { h.manager.Settle(r.w.ctx, []string{prefix}) })
 }
 
@@ -138,24 +155,60 @@ func (r *hostingRun) administer() {
 		s := tenancy.Current(h.ShardMap(), pick(r.w.rng, []string{"b", "b", "own"}))
 		switch {
 		case what == "create":
-			_, err := h.manager.Fill(ctx, &hosting.Fill{Settings: placement.Settings{Name: "own"}})
-			return err
+			return h.create("own")
 		case what == "compact":
-			resp, _ := h.Range(ctx, kv.RangeRequest{CountOnly: true})
-			_, err := h.Compact(ctx, max(resp.Revision, 1))
-			return err
+			return compactAll(h.process)
 		case s == nil, what == "delete" && len(s.Tenant.Prefix) > 0:
 			return kv.ErrTenantNotFound
 		case what == "set":
-			return h.manager.Change(ctx, tenancy.Set(s.Tenant.Name, new(int64(1<<30)), nil))
+			return h.manager.Change(ctx, raiseLimits(s.Tenant.Name))
 		case what == "delete":
-			t := &tenancy.Tenant{Shard: s.ID, ID: s.Tenant.ID}
-			return h.manager.Delete(ctx, t, func() error { return nil })
+			return h.delete(s)
 		}
 		return h.replace(s)
 	})
 	if err == nil {
 		r.w.reach(what)
+	}
+}
+
+func compactAll(p *process) error {
+	resp, _ := p.Range(p.w.ctx, kv.RangeRequest{CountOnly: true})
+	return errOf(p.Compact(p.w.ctx, max(resp.Revision, 1)))
+}
+
+// create creates a tenant with a key space of its own, as a restore does.
+func (h *host) create(name string) error {
+	return errOf(h.manager.Fill(h.w.ctx, &hosting.Fill{
+		Settings: placement.Settings{Name: name},
+		Prepare: func(_ context.Context, shard kv.ShardID) error {
+			return putOwner(h.in(shard, 0), name)
+		},
+	}))
+}
+
+func (h *host) delete(s *placement.Shard) error {
+	t := &tenancy.Tenant{Shard: s.ID, ID: s.Tenant.ID}
+	return h.manager.Delete(h.w.ctx, t, func() error { return nil })
+}
+
+// raiseLimits gives a tenant a quota and a share that grow with the version of the map.
+func raiseLimits(name string) tenancy.Command {
+	return func(m *placement.Map) (placement.Map, error) {
+		more := int64(m.Version())
+		return tenancy.Set(name, new(kv.TenantQuotaDefault+more), &kv.Share{Watches: more})(m)
+	}
+}
+
+// noteProposal takes a map that a host is about to propose, and the one before.
+func (r *hostingRun) noteProposal(m, next *placement.Map) {
+	for _, s := range m.Tenants {
+		r.given[s.ID] = r.given[s.ID] || s.Tenant.State.IsCurrent() && next.HasRemoved(s.ID)
+		old, now := s.Tenant, tenancy.Current(next, s.Tenant.Name)
+		if old.State.IsCurrent() && now != nil && (now.Tenant.QuotaBytes < old.QuotaBytes ||
+			now.Tenant.Share.Watches < old.Share.Watches) {
+			r.w.failf("the limits of %s go back from %+v to %+v", old.Name, old, now.Tenant)
+		}
 	}
 }
 
@@ -204,9 +257,10 @@ func (r *hostingRun) noteMap(h *host, m *placement.Map) {
 	for _, s := range m.Tenants {
 		entries = append(entries, fmt.Sprint(s.Tenant.Name, ":", s.ID, ":", s.Tenant.State))
 		r.w.result.Reached[string(s.Tenant.State)]++
+		r.served[s.ID] = r.served[s.ID] || s.Tenant.State.IsCurrent()
 	}
 	r.w.sayf("%v makes map %d with %d shards: %v", h, m.Version(), len(m.Shards), entries)
-	if r.w.oneIn(25) {
+	if r.maps++; r.w.oneIn(25) {
 		r.w.strike(h.process)
 	}
 }
@@ -222,13 +276,23 @@ func (r *hostingRun) finish() {
 	r.checkLists()
 	r.eventually("the default tenant's keys", func(p *process) error {
 		resp, err := p.Range(r.w.ctx, kv.RangeRequest{Range: kv.Range{End: []byte("/x/")}})
-		if len(resp.KVs) > 0 {
+		// A shard that is recovered alone may bring a copy back, until its tenant is deleted.
+		if len(resp.KVs) > 0 && r.way != sim.WayInPlace {
 			r.w.failf("the default tenant hides %q", resp.KVs[0].Key)
 		}
 		return err
 	})
-	for _, h := range r.hosts { // announcements were dropped
+	for _, p := range r.left() { // announcements were dropped
+		h := r.hosts[p.node.ID-1]
 		r.w.eventually("the last map", func() error { return h.RefreshMap(r.w.ctx) })
+	}
+	if r.way == sim.WayInPlace {
+		return // the lost nodes are still members
+	}
+	if r.recovers { // only some shards may have kept the last compaction
+		r.eventually("a compaction", func(p *process) error {
+			return errors.Join(putOwner(p, "x"), compactAll(p))
+		})
 	}
 	r.Delay = nil // or some message is always in transit
 	r.CompareReplicas()

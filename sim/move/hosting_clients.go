@@ -30,7 +30,7 @@ func (r *hostingRun) clients() (tasks []func()) {
 		r.lists[key] = &list{}
 		tasks = append(tasks, r.repeat(30*time.Millisecond, r.appendToLists))
 	}
-	return append(tasks, r.watcher(listKeys[0]), r.watcher(listKeys[1]), r.watcher(listKeys[2]),
+	return append(tasks,
 		r.repeat(50*time.Millisecond, r.holdLease), r.repeat(50*time.Millisecond, r.holdLease),
 		r.repeat(300*time.Millisecond, r.putAndDelete))
 }

@@ -57,7 +57,23 @@ func (h *host) in(tenant kv.ShardID, routed uint64) *process {
 }
 
 func (h *host) Tenant(_ context.Context, id kv.ShardID) (kv.Tenant, error) {
+	if h.isLost(id) {
+		return nil, kv.ErrTenantLost
+	}
 	return h.in(id, 0).store, nil
+}
+
+func (h *host) isLost(id kv.ShardID) bool {
+	s := h.ShardMap().Shard(id)
+	return id.IsTenant() && s != nil && s.Tenant.Lost
+}
+
+func (h *host) DescribeTenant(_ context.Context, id kv.ShardID) ([]kv.TenantShard, error) {
+	s := kv.TenantShard{ID: id}
+	if n := h.cluster.Leader(id); n != nil {
+		s.State = n.Replica(id).TenantState()
+	}
+	return []kv.TenantShard{s}, nil
 }
 
 func (h *host) Support() feature.Support { return feature.All(feature.Current) }
@@ -90,6 +106,7 @@ func (h *host) ChangeMap(ctx context.Context, c tenancy.Command) error {
 		if err != nil || !next.NewerThan(&m) {
 			return err
 		}
+		h.run.noteProposal(&m, &next)
 		err = h.do(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}).Err
 		if err == nil {
 			h.run.noteMap(h, &next)
@@ -103,7 +120,8 @@ func (h *host) ChangeMap(ctx context.Context, c tenancy.Command) error {
 func (h *host) Room(context.Context) (tenancy.Room, error) {
 	var answers []kv.StatusAnswer
 	directories := map[kv.NodeID]kv.Incarnation{}
-	for _, n := range h.cluster.Nodes {
+	for _, p := range h.cluster.left() {
+		n := p.node
 		if !n.Serves() {
 			return tenancy.Room{}, kv.ErrNotReady
 		}
@@ -156,6 +174,9 @@ func (h *host) route(keys ...string) (_ *process, err error) {
 		if t, err = c.Route(t, kv.PointRange([]byte(key))); err != nil {
 			return nil, err
 		}
+	}
+	if h.isLost(t.Shard) {
+		return nil, kv.ErrTenantLost
 	}
 	return h.in(t.Shard, c.Version), nil
 }

@@ -33,7 +33,8 @@ func TestSeeds(t *testing.T) {
 
 func TestHosting(t *testing.T) {
 	runSeeds(t, RunHosting,
-		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted")
+		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted",
+		"a plan", "one node", "in place", "claimed again", "discarded")
 }
 
 // runSeeds runs seeds, of which some have to reach what is wanted.

@@ -76,12 +76,35 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"hosting-last-leases-are-missed", "hosting/claim.go", "if c.versions.bytes == 0 {",
 		"if c.versions.bytes == 0 || BUG && c.leases.known != nil {", "lease",
 	},
+	{
+		"hosting-restore-undoes-limits", "core/tenancy/job.go", "d.removeShard(e.Replaces)",
+		"d.removeShard(e.Replaces)\nif BUG { old = new(*old); old.Share.Watches = 0 }",
+		"the limits",
+	},
+	{
+		"hosting-recovery-keeps-stale-map", "core/recovery/resume.go", "\tvar fence uint64",
+		"if BUG { return r.Map, nil, nil }\nvar fence uint64", "a change of the map",
+	},
+	{
+		"hosting-recovery-abandons-jobs", "core/placement/tenants.go",
+		"Recovered() *Tenant {", "Recovered() *Tenant { if BUG { return &t }", "is destroyed",
+	},
+	{
+		"hosting-recovery-undoes-claim", "core/placement/tenants.go", "&& t.Replaces == 0 &&",
+		"&& t.Replaces == 0 && !BUG &&", "an empty store",
+	},
+	{
+		"hosting-recovery-takes-unfilled-shard", "core/recovery/tenants.go",
+		"return isNewborn ||", "if BUG { return false }\nreturn isNewborn ||", "an empty store",
+	},
 }
 
 // huntFrom has the first seeds for bugs that few seeds find.
 var huntFrom = map[string]int{
-	"oracle-ignores-fence": 272, "hosting-fence-does-not-wait": 14,
-	"hosting-last-leases-are-missed": 14,
+	"oracle-ignores-fence": 272, "hosting-fence-does-not-wait": 32,
+	"hosting-last-leases-are-missed": 14, "hosting-restore-undoes-limits": 7,
+	"hosting-recovery-keeps-stale-map": 5, "hosting-recovery-abandons-jobs": 13,
+	"hosting-recovery-undoes-claim": 13, "hosting-recovery-takes-unfilled-shard": 35,
 }
 
 // patches returns all bugs.

@@ -85,7 +85,7 @@ func (h *Host) TenantShards(context.Context, bool) (list []kv.TenantShard, _ err
 	for _, s := range h.ShardMap().Tenants {
 		list = append(list, kv.TenantShard{
 			ID: s.ID, Name: s.Tenant.Name, Nodes: s.Nodes, QuotaBytes: s.Tenant.QuotaBytes,
-			State: kv.TenantState{Shard: kv.ShardStatus{Leader: 1, Revision: 1}},
+			State: kv.TenantState{Shard: kv.ShardStatus{Leader: 1, Revision: 1}, Sealed: true},
 		})
 	}
 	return list, nil

@@ -115,7 +115,7 @@ func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
 func (j *restoreJob) lostRevision(ctx context.Context) (kv.Revision, error) {
 	shards, err := j.Node.TenantShards(ctx, true)
 	for i := range shards {
-		if s := &shards[i]; s.ID == j.src.old.Shard && s.State.Compacted > 0 {
+		if s := &shards[i]; s.ID == j.src.old.Shard && s.State.Shard.Revision > 0 {
 			return max(s.State.Compacted, s.State.Shard.Revision), nil
 		}
 	}

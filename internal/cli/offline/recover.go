@@ -102,6 +102,7 @@ func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 	r.printDivergence(out, dir)
 	_, err = fmt.Fprintf(out, "%s is a cluster of its own now, %v\nstart it as before, and "+
 		"others with new data directories and --join\n", found.Name, found.Cluster)
+	printWarnings(out, found.Warnings)
 	return err
 }
 
@@ -163,10 +164,17 @@ func (r *recoverCommand) printContents(out io.Writer, found *repair.Contents) er
 			"here: it begins anew, empty", uint32(s.ID), from, to))
 	}
 	printLosses(out, "If it goes on alone, this is lost:", lines)
+	printWarnings(out, found.Warnings)
 	if len(found.Missing) > 0 {
 		fmt.Fprintln(out, "\nIf other nodes are left, a plan keeps their shards: see --help.")
 	}
 	return nil
+}
+
+func printWarnings(out io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintf(out, "\n%s\n", term.Wrapped(text, term.LineMax, ""))
+	}
 }
 
 func printLosses(out io.Writer, title string, lines []string) {

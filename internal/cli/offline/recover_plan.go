@@ -173,6 +173,7 @@ func printPlan(out io.Writer, plan *recovery.Plan) error {
 			"start the survivors, and remove the lost nodes with miruvor node remove."
 	}
 	_, err := fmt.Fprintf(out, "\n%s\n", term.Wrapped(text, term.LineMax, ""))
+	printWarnings(out, plan.Warnings)
 	return err
 }
 

@@ -67,6 +67,10 @@ const adviceCompare = "To compare, run this command there without --accept-data-
 	"INDEX: this one if there is no other. Choose none if a node has recovered the shard " +
 	"already, or if it had a leader and a node says that it has a majority."
 
+const adviceResume = "At its start the node waits for all other survivors, and takes their " +
+	"newest shard map. Changes of tenants that none of them knows are lost: compare miruvor " +
+	"tenant list with what you expect, and read the node's warnings."
+
 func needsComparison(s repair.Orphan) bool {
 	return !s.Chosen && s.Obstacle == nil && len(s.Others) > 0
 }
@@ -94,6 +98,8 @@ func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []repair.Or
 	var left, elsewhere []kv.ShardID
 	for i := range orphans {
 		switch s := &orphans[i]; {
+		case s.Chosen && s.ID == kv.SystemShard:
+			printWarnings(out, []string{adviceResume})
 		case s.Chosen:
 		case len(r.shards) > 0 && len(s.Others) > 0:
 			elsewhere = append(elsewhere, s.ID)
@@ -163,7 +169,9 @@ func (r *recoverCommand) lossesOf(orphans []repair.Orphan) []string {
 		case s.Incomplete:
 			lines = append(lines, incomplete(s.ID))
 		case s.ID == kv.SystemShard:
-			lines = append(lines, "the last changes of leases, users and nodes, even auth enable")
+			lines = append(lines, "the last changes of leases, users and nodes, even auth enable",
+				"changes of tenants that no survivor knows: a prefix that had just become a "+
+					"tenant may be empty in default, and a restore may be undone")
 		}
 	}
 	return lines

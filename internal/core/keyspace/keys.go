@@ -58,6 +58,7 @@ const (
 	KindEmptied     Kind = 'f'
 	KindRecovering  Kind = 'r'
 	KindPlan        Kind = 'q'
+	KindSuspended   Kind = 's'
 )
 
 const (

@@ -73,6 +73,9 @@ func (m *Machine) addresses(st *Status) (list []string) {
 	if seeks {
 		nodes = append(nodes, s.Map.Nodes...)
 	}
+	if m.suspended {
+		nodes = m.survivors()
+	}
 	for r := range m.reports() {
 		// Who answers where another cluster lists this node's name? It may be this process.
 		if entry := r.entry(s.Self); entry != nil && !s.isPeer(r) {

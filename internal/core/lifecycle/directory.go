@@ -69,7 +69,7 @@ func (m *Machine) Load(desc Description, e engine.Reader) error {
 			Token: m.cfg.Token, Restored: id.Founding.Restored || m.isRestored(),
 		}.With(s.Met).With(map[kv.NodeID]kv.Incarnation{id.Node: id.Incarnation})
 	}
-	if err := m.loadMap(e); err != nil {
+	if err := errors.Join(m.loadMap(e), m.loadRecovery(e)); err != nil {
 		return err
 	}
 	if desc.Node == 0 && id.Name == desc.Name && len(s.Map.Nodes) > 0 {

@@ -60,6 +60,8 @@ type Step struct {
 	Ask []string
 	// Join is a request to send. Pass the result to Joined or JoinFailed before the next step.
 	Join *JoinRequest
+	// Resume is the newest map of all survivors, for recovery.Resume. Then call Load again.
+	Resume *placement.Map
 	// Open is to be stored durably. Then call Machine.Open, and listen for peers.
 	Open *Description
 	// Map is newer than the node's.
@@ -89,6 +91,9 @@ type Machine struct {
 	opened wire.Instant
 	// fork is the evidence of a fork that a peer has passed on, "" for none.
 	fork string
+	// suspended is recovery.IsSuspended. awaited is the last logged list of survivors to ask.
+	suspended bool
+	awaited   string
 }
 
 // New returns the machine of a process. If its directory is not new, call Load next.
@@ -137,6 +142,8 @@ func (m *Machine) decide(st *Status) Step {
 		return m.seekCluster(st)
 	case m.isOpen():
 		return m.followPeers(st)
+	case m.suspended:
+		return m.gatherMaps()
 	case m.awaitsAnswers(restartWait):
 		return Step{}
 	}

@@ -21,8 +21,11 @@ type Tenant struct {
 	Job uint64 `json:",omitempty"`
 	// Replaces is the shard that serves the tenant until that job is done, if any.
 	Replaces kv.ShardID `json:",omitempty"`
-	// Lost means that a recovery found no replica. The empty shard serves no client.
+	// Lost shards serve no client. A recovery has found no replica, or no end of their claim.
 	Lost bool `json:",omitempty"`
+	// Sealed means that the shard's job ends by giving it a fence. So a replica without a fence has
+	// only a part of the tenant's first keys.
+	Sealed bool `json:",omitempty"`
 	// Founders are the first replicas. A node creates the one that names its directory. The first
 	// leads the first term.
 	Founders []Replica `json:",omitempty"`
@@ -67,13 +70,20 @@ func (s TenantState) IsNew() bool { return s == Filling || s == Switching }
 // IsCurrent reports whether the shard has the keys of its tenant.
 func (s TenantState) IsCurrent() bool { return s != Detached && !s.IsNew() }
 
+// ClaimedUnknown is Settings.Claimed after a recovery has interrupted the claim. No key has it.
+const ClaimedUnknown = kv.FirstRevision
+
 // Recovered returns the entry for a map that may have missed the end of its job. A new shard may
 // have served since, so it is kept. The default tenant may have missed the deletion of its copy.
+// Amid a claim it may also have done that deletion, so an operator has to choose between the two.
 func (t Tenant) Recovered() *Tenant {
-	if t.State.IsNew() {
+	switch {
+	case t.State.IsNew() && t.Replaces == 0 && len(t.Prefix) > 0:
+		t.State, t.Job, t.Claimed, t.Lost = Clearing, 0, ClaimedUnknown, true
+	case t.State.IsNew():
 		t.Settings = Settings{Name: t.Name, QuotaBytes: t.QuotaBytes}
 		t.State, t.Job, t.Replaces = Detached, 0, 0
-	} else if t.Claimed != 0 {
+	case t.Claimed != 0:
 		t.State, t.Job = Clearing, 0
 	}
 	return &t
@@ -154,17 +164,6 @@ func (s *Settings) SetQuota(bytes int64) error {
 	}
 	s.QuotaBytes = cmp.Or(bytes, kv.TenantQuotaDefault)
 	return nil
-}
-
-// RemoveTenant returns the map without a tenant. Each node then deletes its replica.
-func (m *Map) RemoveTenant(tenant kv.ShardID) (Map, error) {
-	i, found := m.findTenant(tenant)
-	if !found {
-		return Map{}, kv.ErrTenantNotFound
-	}
-	next := m.next()
-	next.Tenants = slices.Delete(next.Tenants, i, i+1)
-	return next, nil
 }
 
 // FirstDescriptor returns the descriptor with which a tenant's founders begin. It must be the same

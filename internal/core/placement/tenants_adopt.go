@@ -8,10 +8,18 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+// RecoveredName returns a name that means a detached shard, whichever other name it has.
+func RecoveredName(id kv.ShardID) string { return fmt.Sprintf("recovered-%d", uint32(id)) }
+
+// HasName reports whether a name is that of a tenant's shard, or its RecoveredName.
+func (s *Shard) HasName(name string) bool {
+	return name == s.Tenant.Name || name == RecoveredName(s.ID)
+}
+
 // RecoveredTenant returns the entry for a tenant whose own was lost with the newest maps.
 func RecoveredTenant(id kv.ShardID, nodes []kv.NodeID) Shard {
 	return Shard{ID: id, Epoch: 1, Nodes: nodes, Tenant: &Tenant{Settings: Settings{
-		Name: fmt.Sprintf("recovered-%d", uint32(id)), QuotaBytes: kv.TenantQuotaDefault,
+		Name: RecoveredName(id), QuotaBytes: kv.TenantQuotaDefault,
 	}}}
 }
 

@@ -119,7 +119,8 @@ func TestLostMapReusesNoTenant(t *testing.T) {
 	if err != nil || got != "shard 1 and tenants recovered-1000001, new" {
 		t.Errorf("%s, %v", got, err)
 	}
-	removed, _ := w.m.RemoveTenant(kv.FirstTenant)
+	removed := w.m.next()
+	removed.Tenants = removed.Tenants[1:]
 	if _, adopted := removed.AdoptTenants(w.told()); len(adopted) > 0 {
 		t.Errorf("%v is back after its removal", adopted)
 	}

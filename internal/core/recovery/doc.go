@@ -10,6 +10,9 @@
 //
 // Each tenant is recovered by itself. One that has kept a quorum keeps its revision too.
 //
+// Without a plan, a node revives its own replicas. Other survivors may have a newer map than its
+// system shard, so that is suspended until the node has asked them (Suspend, Resume).
+//
 // Invariants:
 //
 //  1. A plan depends only on the reports and the lost nodes, not on their order.

@@ -28,6 +28,8 @@ type Plan struct {
 	Splits map[kv.ShardID][]placement.Split `json:"splits,omitempty"`
 	// Revision is the one after which the default tenant continues.
 	Revision kv.Revision `json:"revision"`
+	// Warnings tell the operator of changes of tenants whose outcome is unknown.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Shard is a shard after the recovery. Its replicas are the ones that stay.
@@ -228,7 +230,7 @@ func (p *planner) add(s *source, id kv.ShardID, keys kv.Range) {
 func (p *planner) newGroup(s *source, id kv.ShardID, keys kv.Range) Shard {
 	d := placement.Descriptor{
 		Shard: id, Start: keys.Start, End: keys.End, RangeEpoch: s.RangeEpoch, Splits: s.Splits,
-		MemberEpoch: p.epoch, NextReplica: p.firstReplica,
+		MemberEpoch: p.epoch, NextReplica: p.firstReplica, Fence: s.Fence,
 	}
 	for _, on := range s.equal {
 		d.Replicas = append(d.Replicas,

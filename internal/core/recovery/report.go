@@ -23,7 +23,7 @@ type Report struct {
 	LastShard kv.ShardID `json:"last_shard"`
 	// LastTenant is the highest ID of a tenant in its engine, or in the system shard's log.
 	LastTenant kv.ShardID `json:"last_tenant,omitempty"`
-	// Logged is the last map with tenants in the system shard's log, unless that is applied.
+	// Logged is the last map in the system shard's log, unless that is applied.
 	Logged *placement.Map `json:"logged_map,omitempty"`
 	// Diverged means that the node has stopped because its history contradicts that of others.
 	Diverged bool `json:"diverged,omitempty"`
@@ -52,7 +52,7 @@ func ReadReport(
 		if rep.Shard == kv.SystemShard {
 			mark, err := replica.LastOracleMark(e, logs[kv.SystemShard])
 			if err == nil {
-				r.Logged, r.LastTenant, err = replica.LoggedTenants(e, logs[kv.SystemShard])
+				r.Logged, r.LastTenant, err = replica.LoggedMaps(e, logs[kv.SystemShard])
 			}
 			if err != nil {
 				return r, err

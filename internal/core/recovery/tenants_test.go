@@ -54,26 +54,51 @@ func TestEachTenantIsRecoveredByItself(t *testing.T) {
 	}
 }
 
-// A claim counts if the system shard's log has its end. Otherwise its shard is kept.
+// A claim counts if the system shard's log has its end, and its own shard has its seal.
 func TestClaimIsRecovered(t *testing.T) {
-	for logged, want := range map[bool]placement.TenantState{
-		false: placement.Detached, true: placement.Clearing,
+	for _, test := range []struct {
+		logged bool
+		fence  uint64
+		want   string
+	}{
+		{true, 1, "lost false, adoptable false, 0 warnings, 1 due"},
+		{true, 0, "lost true, adoptable false, 0 warnings, 0 due"},
+		{false, 1, "lost true, adoptable true, 1 warnings, 0 due"},
+		{false, 0, "lost true, adoptable false, 1 warnings, 0 due"},
+		{true, 99, "lost false, adoptable false, 1 warnings, 1 due"}, // of a lost map
 	} {
-		reports := reportsOf(t,
-			replicas{at(1, "-m", 5), at(2, "m-", 5), at(kv.FirstTenant, "-", 7)})
+		claimed := at(kv.FirstTenant, "-", 7)
+		claimed.Fence = test.fence
+		reports := reportsOf(t, replicas{at(1, "-m", 5), at(2, "m-", 5), claimed})
 		r, s := reports[0], placement.RecoveredTenant(kv.FirstTenant, []kv.NodeID{1, 2, 3})
-		s.Tenant.State, s.Tenant.Job, s.Tenant.Prefix = placement.Switching, 1, []byte("/a/")
+		e := s.Tenant
+		e.State, e.Job, e.Prefix, e.Sealed = placement.Switching, 1, []byte("/a/"), true
 		r.Map.Tenants, r.Map.System.LastTenant = []placement.Shard{s}, s.ID
-		if next, _ := tenancy.Commit(s.ID, tenancy.Outcome{Claimed: 7})(&r.Map); logged {
-			next, _ = tenancy.Cleared(s.Tenant.ID)(&next)
+		if next, _ := tenancy.Commit(s.ID, tenancy.Outcome{Claimed: 7})(&r.Map); test.logged {
+			next, _ = tenancy.Cleared(e.ID)(&next)
 			r.Logged = &next
 		}
 		p, err := NewPlan(reports, []string{"n2", "n3"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := p.Map.Shard(s.ID).Tenant; got.State != want || got.Job != 0 {
-			t.Errorf("%+v, want the state %q", got, want)
+		got := fmt.Sprintf("lost %t, adoptable %t, %d warnings, %d due",
+			tenancy.Current(&p.Map, e.Name).Tenant.Lost, tenancy.Adoptable(&p.Map, e.Name) != nil,
+			len(p.Warnings), len(tenancy.Step(&p.Map, new(tenancy.Demand))))
+		if got != test.want {
+			t.Errorf("%+v: %s", test, got)
+		}
+	}
+}
+
+func TestRevivedShardThatMissedASplitIsRefused(t *testing.T) {
+	revived := at(1, "-m", 5)
+	revived.Replicas = revived.Replicas[:1]
+	r := reportsOf(t, replicas{revived})[0]
+	for missed, want := range []error{nil, kv.ErrInvalid} {
+		r.Map.Shard(1).Epoch = revived.RangeEpoch + uint64(missed)
+		if _, _, err := ResumedMap(r, &r.Map); !errors.Is(err, want) {
+			t.Errorf("after %d splits: %v", missed, err)
 		}
 	}
 }

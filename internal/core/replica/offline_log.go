@@ -198,16 +198,16 @@ func LastOracleMark(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
 	return last, err
 }
 
-// LoggedTenants reads the maps with tenants that the system shard has not applied. It returns the
-// last that would take effect, or nil, and the highest ID of a tenant in any.
-func LoggedTenants(
+// LoggedMaps reads the maps that the system shard has not applied. It returns the last that would
+// take effect, or nil, and the highest ID of a tenant in any.
+func LoggedMaps(
 	e engine.Reader, g *raftlog.Group,
 ) (newest *placement.Map, last kv.ShardID, err error) {
 	st, err := loadState(e, kv.SystemShard)
 	if err != nil {
 		return nil, 0, err
 	}
-	err = eachUnapplied(g, &st, kindTenantMap, func(_ uint64, body []byte) error {
+	visit := func(_ uint64, body []byte) error {
 		in := recordReader{rest: body}
 		in.number()
 		m, err := placement.DecodeMap(in.rest)
@@ -215,7 +215,9 @@ func LoggedTenants(
 			newest = &m // of two with one version, the first counts
 		}
 		return err
-	})
+	}
+	err = errors.Join(eachUnapplied(g, &st, kindMap, visit),
+		eachUnapplied(g, &st, kindTenantMap, visit))
 	return newest, last, err
 }
 

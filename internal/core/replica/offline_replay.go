@@ -213,9 +213,9 @@ func (p *replay) replayShard(g *raftlog.Group, st state) error {
 }
 
 func changesDescriptor(e *raftpb.Entry) bool {
-	data := e.GetData()
+	data, kinds := e.GetData(), []byte{kindSplit, kindDivide, kindMerge, kindFence}
 	return e.GetType() == raftpb.EntryConfChange ||
-		len(data) > 0 && (data[0] == kindSplit || data[0] == kindDivide || data[0] == kindMerge)
+		len(data) > 0 && slices.Contains(kinds, data[0])
 }
 
 func (r *Replica) finishTaking() {

@@ -41,7 +41,6 @@ func Revive(
 	own.ID, own.Learner = d.NextReplica+epochsSkipped, false
 	d.Replicas, d.NextReplica = []placement.Replica{own}, own.ID+1
 	d.MemberEpoch += epochsSkipped
-	d.Fence = min(d.Fence, known.Version()) // later maps may be lost
 	undoPlacing(&d, node, known)
 	if err := undoSplit(b, e, log, &d); err != nil {
 		return err

@@ -88,6 +88,7 @@ func (r *Replica) TenantState() kv.TenantState {
 	return kv.TenantState{
 		Shard: r.Status(), Compacted: r.state.compacted, Keys: r.LiveKeys(), Bytes: r.size.Bytes(),
 		Measuring: r.compaction.isFreeing(), Alarms: r.alarms.applied.Raised,
+		Sealed: r.state.desc.Fence != 0,
 	}
 }
 

@@ -86,10 +86,24 @@ func Current(m *placement.Map, name string) *placement.Shard {
 
 // Detached returns the newest detached shard of a name, or nil.
 func Detached(m *placement.Map, name string) *placement.Shard {
-	return find(m, func(e *placement.Tenant) bool {
-		return e.Name == name && e.State == placement.Detached
-	})
+	for i, s := range slices.Backward(m.Tenants) {
+		if s.Tenant.State == placement.Detached && s.HasName(name) {
+			return &m.Tenants[i]
+		}
+	}
+	return nil
 }
+
+// Adoptable returns the shard that a tenant would adopt, or nil.
+func Adoptable(m *placement.Map, name string) *placement.Shard {
+	if s := Current(m, name); s != nil && isUndecided(s.Tenant) {
+		return s
+	}
+	return Detached(m, name)
+}
+
+// isUndecided reports whether a tenant is lost, but has the shard of its interrupted claim.
+func isUndecided(e *placement.Tenant) bool { return e.Lost && e.Sealed }
 
 // Overlapping returns a shard that has or is getting keys under a prefix, or nil.
 func Overlapping(m *placement.Map, prefix []byte) *placement.Shard {
@@ -161,11 +175,15 @@ func Discard(shard kv.ShardID) Command {
 	})
 }
 
-// Adopt gives a detached shard, with its quota, to a new tenant or to one that has lost its own.
+// Adopt gives the shard of Adoptable, with its quota, to a new tenant or to a lost one.
 func Adopt(shard kv.ShardID, to placement.Settings) Command {
 	return command(func(d *draft) error {
 		s, old, state := d.Shard(shard), Current(&d.Map, to.Name), placement.Serving
 		switch {
+		case s != nil && s == old && isUndecided(s.Tenant):
+			d.enter(s, placement.Clearing, 0).Lost = false
+			d.abandonNew(to.Name)
+			return nil
 		case s != nil && s == old:
 			return nil
 		case s == nil || s.Tenant.State != placement.Detached:
@@ -174,7 +192,8 @@ func Adopt(shard kv.ShardID, to placement.Settings) Command {
 			return kv.Invalid("shard %d is older than the tenant, so it was another's", shard)
 		case old == nil:
 		case !old.Tenant.Lost || old.Tenant.ID != to.ID:
-			return Exists(to.Name)
+			return kv.Because(kv.ErrTenantExists, "there is a tenant %q already; adopt or delete "+
+				"the detached shard by the name %s", to.Name, placement.RecoveredName(shard))
 		case old.Tenant.State == placement.Clearing:
 			state = placement.Clearing
 		}
@@ -184,6 +203,19 @@ func Adopt(shard kv.ShardID, to placement.Settings) Command {
 			d.removeShard(old.ID)
 		}
 		d.abandonNew(to.Name)
+		return nil
+	})
+}
+
+// Recover is for the first map after a recovery: see placement.Tenant.Recovered.
+func Recover() Command {
+	return command(func(d *draft) error {
+		for i := range d.Tenants {
+			s := &d.Tenants[i]
+			if e := s.Tenant.Recovered(); e.State != s.Tenant.State {
+				s.Tenant, e.Since = e, d.Version()
+			}
+		}
 		return nil
 	})
 }

@@ -10,6 +10,8 @@
 //	           └───Abandon: removed───┘                         ^
 //	                                         detached ──────────┘ Adopt, Import
 //
+// A recovery turns an unfinished claim into a lost tenant, and detaches any other new shard.
+//
 // Invariants:
 //
 //  1. A tenant has one current shard. Names and IDs are unique, and prefixes don't overlap.

@@ -44,7 +44,7 @@ func (j Job) Begin(s placement.Settings, replaces kv.ShardID, room Room) Command
 		}
 		d.Tenants, d.System.LastTenant = next.Tenants, next.System.LastTenant
 		e := d.enter(d.Shard(d.System.LastTenant), placement.Filling, uint64(j))
-		e.Settings, e.Replaces = s, replaces
+		e.Settings, e.Replaces, e.Sealed = s, replaces, true
 		e.ID = cmp.Or(s.ID, kv.TenantID(d.System.LastTenant))
 		if replaces != 0 && s.QuotaBytes == 0 {
 			return e.SetQuota(d.Shard(replaces).Tenant.QuotaBytes)
@@ -157,8 +157,11 @@ func (j Job) Abandon() Command {
 
 // Fences returns the shards that must have a fence before a job takes the keys for its shard s.
 func Fences(m *placement.Map, s *placement.Shard) []placement.Shard {
-	if !isTakingPrefix(s.Tenant) {
-		return []placement.Shard{*m.Shard(cmp.Or(s.Tenant.Replaces, s.ID))}
+	switch old := m.Shard(cmp.Or(s.Tenant.Replaces, s.ID)); {
+	case old.Tenant.Lost: // it has no clients, and a fence would pass for its seal
+		return nil
+	case !isTakingPrefix(s.Tenant):
+		return []placement.Shard{*old}
 	}
 	// The system shard has the leases and the oracle.
 	return append([]placement.Shard{m.System}, m.Overlapping(kv.PrefixRange(s.Tenant.Prefix))...)

@@ -61,6 +61,7 @@ func (a Action) String() string {
 func Step(m *placement.Map, d *Demand) (due []Action) {
 	for i := range m.Tenants {
 		switch s := &m.Tenants[i]; {
+		case s.Tenant.Lost: // the default tenant's copy may be the last
 		case s.Tenant.State == placement.Clearing:
 			due = append(due, Action{Clear, s.ID, string(s.Tenant.Prefix)})
 		case s.Tenant.Job == 0 && slices.Contains(d.Unused, s.ID):

@@ -38,19 +38,12 @@ func anyCommand(rng *rand.Rand, m *placement.Map) Command {
 	switch {
 	case e.State.IsNew():
 		commit := Commit(s.ID, Outcome{Claimed: kv.Revision(len(e.Prefix))})
-		all = append(all, j.Switch(), commit, commit, recoverMap)
+		all = append(all, j.Switch(), commit, commit, Recover())
 	case e.State.IsCurrent():
 		all = append(all, Delete(e.ID, 0), j.Released(0))
 	}
 	return all[rng.IntN(len(all))]
 }
-
-var recoverMap = command(func(d *draft) error {
-	for i := range d.Tenants {
-		d.Tenants[i].Tenant = d.Tenants[i].Tenant.Recovered()
-	}
-	return nil
-})
 
 func checkInvariants(m *placement.Map) error {
 	for _, s := range m.Tenants {

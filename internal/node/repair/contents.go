@@ -29,7 +29,9 @@ type Contents struct {
 	Missing []placement.Shard
 	// Nodes are the current and former members, none if they have never changed.
 	Nodes []placement.Node
-	id    member.Identity
+	// Warnings are those of the plan.
+	Warnings []string
+	id       member.Identity
 }
 
 // ShardCopy is a stopped node's replica of a shard. Of two replicas, the one with the higher
@@ -43,8 +45,8 @@ type ShardCopy struct {
 	// applied or not.
 	Term, Index uint64
 	Revision    kv.Revision
-	// Incomplete is true if the replica was a learner's, so it may lack any part of the
-	// data.
+	// Incomplete is true if the replica was a learner's or was being filled, so it may lack any
+	// part of the data.
 	Incomplete bool
 	// Removed is true if the shard has removed the replica, which lacks all writes since.
 	Removed bool
@@ -76,7 +78,7 @@ func planAlone(
 	if err != nil {
 		return Contents{}, nil, err
 	}
-	found := Contents{Name: d.Name, Cluster: d.Cluster, id: r.Identity}
+	found := Contents{Name: d.Name, Cluster: d.Cluster, Warnings: plan.Warnings, id: r.Identity}
 	for _, rep := range r.Replicas {
 		if plan.Map.HasRemoved(rep.Shard) {
 			continue

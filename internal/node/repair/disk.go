@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -61,6 +62,25 @@ func (d Disk) Recover(cluster kv.ClusterID) error {
 	dir.Desc.Recovering = cluster
 	return dir.WithLog(func(log *raftlog.Log) error {
 		_, err := recoverAlone(dir, d.Engine, log, func(string) error { return nil })
+		return err
+	})
+}
+
+// RecoverShards revives the replicas of shards that have lost their majority.
+func (d Disk) RecoverShards(loss Loss) (found Survey, err error) {
+	dir := d.directory()
+	err = dir.WithLog(func(log *raftlog.Log) error {
+		found, err = revive(dir, d.Engine, log, loss)
+		return err
+	})
+	return found, err
+}
+
+// Resume gives a revived system shard its map.
+func (d Disk) Resume(newest *placement.Map) error {
+	dir := d.directory()
+	return dir.WithLog(func(log *raftlog.Log) error {
+		_, err := Resume(dir, d.Engine, log, newest)
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -129,7 +130,7 @@ func findOrphans(
 		return o, err
 	}
 	recovered, err := o.recoveredBefore(e)
-	if err != nil {
+	if err := errors.Join(err, o.markUnfilled(desc, e, logs)); err != nil {
 		return o, err
 	}
 	for _, s := range o.Shards {
@@ -157,6 +158,24 @@ func findOrphans(
 		}
 	}
 	return o, nil
+}
+
+// markUnfilled marks the replicas that lack the first keys of their tenants as incomplete.
+func (o *orphanage) markUnfilled(d *datadir.Description, e engine.Reader, logs datadir.Logs) error {
+	r, err := report(d, e, logs)
+	if err != nil {
+		return err
+	}
+	unfilled := map[kv.ShardID]bool{}
+	for _, rep := range r.Replicas {
+		s := cmp.Or(o.known.Shard(rep.Shard), cmp.Or(r.Logged, &o.known).Shard(rep.Shard))
+		unfilled[rep.Shard] = rep.Shard.IsTenant() &&
+			(s == nil && rep.Fence == 0 || s != nil && recovery.IsUnfilled(s.Tenant, &rep))
+	}
+	for i, s := range o.Shards {
+		o.Shards[i].Incomplete = s.Incomplete || unfilled[s.ID]
+	}
+	return nil
 }
 
 // recoveredBefore returns the shards that went on here without one of the lost nodes.
@@ -248,7 +267,8 @@ const changesUnseen = 1 << 19
 // revive makes the chosen orphans the only replicas of their shards. If there are any, the node
 // refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
-	if err := o.repairLogs(e, log); err != nil {
+	suspended, err := recovery.IsSuspended(e)
+	if err := errors.Join(err, o.repairLogs(e, log)); err != nil {
 		return err
 	}
 	b := e.NewBatch()
@@ -271,7 +291,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		}
 		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
 	}
-	if !b.Empty() {
+	if !b.Empty() || suspended { // the node does not wait for the maps of lost nodes
 		err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered)
 		if err := errors.Join(err, markLeaseRepair(b), o.markRecovering(e, b)); err != nil {
 			return errors.Join(err, b.Close())
@@ -295,14 +315,33 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 }
 
 // reviveSystem keeps the system shard from assigning revisions again, and from going back
-// to a map that is older than the node's.
+// to a map that is older than any survivor's.
 func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.Log) error {
 	last, err := o.lastRevision(e, log)
 	if err != nil {
 		return err
 	}
 	return errors.Join(replica.AppendOracleMark(log, last+recovery.RevisionsSkipped), log.Sync(),
-		placement.ReplaceMap(b, o.known))
+		placement.ReplaceMap(b, o.known), recovery.Suspend(b, e))
+}
+
+// Resume ends a recovery of the system shard by RecoverShards, as the node starts. newest is the
+// newest map of all survivors. It returns recovery.Warnings.
+func Resume(
+	d *datadir.Dir, e engine.Engine, log *raftlog.Log, newest *placement.Map,
+) ([]string, error) {
+	r, err := report(&d.Desc, e, LogsOf(log))
+	if err != nil {
+		return nil, err
+	}
+	m, warnings, err := recovery.ResumedMap(r, newest)
+	if err == nil {
+		err = d.RaiseFormat(m.Format())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return warnings, recovery.Resume(e, log, &m)
 }
 
 // repairLogs makes the logs of the replicas fit the engine.

@@ -1,0 +1,74 @@
+package recovery
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+func suspendedKey() []byte { return keyspace.NodeKey(keyspace.KindSuspended) }
+
+func systemApplied(e engine.Reader) ([]byte, error) {
+	return e.Get(keyspace.MetaKey(nil, kv.SystemShard, keyspace.KindApplied))
+}
+
+// Suspend writes into b that a revived replica of the system shard must not run before Resume. The
+// mark is void once the replica has changed: by a plan, or under a release that ignores it.
+func Suspend(b engine.Batch, e engine.Reader) error {
+	applied, err := systemApplied(e)
+	return errors.Join(err, b.Set(suspendedKey(), applied))
+}
+
+// IsSuspended reports whether an engine waits for Resume.
+func IsSuspended(e engine.Reader) (bool, error) {
+	var applied []byte
+	mark, err := e.Get(suspendedKey())
+	if err == nil {
+		applied, err = systemApplied(e)
+	}
+	if errors.Is(err, engine.ErrNotFound) {
+		return false, nil
+	}
+	return bytes.Equal(mark, applied), err
+}
+
+// ResumedMap returns the map with which a suspended node goes on, and its Warnings. newest is the
+// newest that any survivor has. The result is newer than all lost maps, and so passes their fences.
+func ResumedMap(r *Report, newest *placement.Map) (placement.Map, []string, error) {
+	if r.Logged != nil && r.Logged.NewerThan(newest) {
+		newest = r.Logged
+	}
+	var fence uint64
+	for _, rep := range r.Replicas {
+		fence = max(fence, rep.Fence)
+		if s := newest.Shard(rep.Shard); rep.Voters() == 1 && !rep.Shard.IsSystem() &&
+			s != nil && s.Epoch > rep.RangeEpoch {
+			return *newest, nil, kv.Invalid("the recovered copy of shard %d has missed a split "+
+				"or a merge; use a plan, as miruvor recover --help describes", uint32(rep.Shard))
+		}
+	}
+	skipped := *newest
+	if !newest.IsFirst() || fence != 0 { // the first change of the map bars a downgrade
+		skipped.System.Epoch += idsSkipped
+	}
+	next, err := tenancy.Recover()(&skipped)
+	return next, Warnings(newest, fence), err
+}
+
+// Resume durably gives the system shard the result of ResumedMap. The maps in its log are older,
+// and have no effect any more. It is safe to repeat after a crash.
+func Resume(e engine.Engine, log *raftlog.Log, m *placement.Map) error {
+	mark, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
+	if above := m.System.Above; err == nil && above > mark {
+		err = errors.Join(replica.AppendOracleMark(log, above+RevisionsSkipped), log.Sync())
+	}
+	b := e.NewBatch()
+	return flushUnless(e, b, err, placement.ReplaceMap(b, *m), b.Delete(suspendedKey()))
+}
