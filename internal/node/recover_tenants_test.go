@@ -124,6 +124,21 @@ func TestRecoverFromStaleSystemShard(t *testing.T) {
 	tenantOn(t, c.nodes[3], shard)
 }
 
+// The node would wait for n4, until a second command names that too.
+func TestRecoverNamesMoreLostNodes(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 4, Cluster{Replicas: 3}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	c.awaitApplied()
+	c.checkStopped()
+	loss := repair.Loss{Nodes: []string{"n1", "n2"}}
+	if _, err := repair.RecoverShards(c.configs[2].Dir, loss); err != nil {
+		t.Fatal(err)
+	}
+	c.recoverShards(2, repair.Loss{Nodes: append(loss.Nodes, "n4")})
+	c.awaitReady(2)
+}
+
 func TestRecoverWithoutAllTenants(t *testing.T) {
 	t.Parallel()
 	c := newClusterOf(t, 2, Cluster{Replicas: 1}, Config{Durability: DurabilityOS, hooks: steady})
