@@ -31,6 +31,7 @@ type NewTenant struct {
 	// These are those of hosting.Fill.
 	Prepare, Finish func(context.Context, kv.ShardID) error
 	Force           bool
+	Former          kv.TenantID
 }
 
 func (n *NewTenant) entry(shard kv.ShardID) Tenant {
@@ -44,7 +45,7 @@ func (n *NewTenant) entry(shard kv.ShardID) Tenant {
 func (n *NewTenant) fill(s placement.Settings) *hosting.Fill {
 	return &hosting.Fill{
 		Settings: s, Force: n.Force, Prepare: n.Prepare, Finish: n.Finish,
-		Outcome: tenancy.Outcome{QuotaBytes: n.QuotaBytes},
+		Outcome: tenancy.Outcome{QuotaBytes: n.QuotaBytes, Former: n.Former},
 	}
 }
 

@@ -15,6 +15,14 @@ type TenantSettings struct {
 	Prefix     []byte   `json:"prefix_base64,omitempty"`
 	QuotaBytes int64    `json:"quota_bytes"`
 	Share      kv.Share `json:"share,omitzero"`
+	// Cluster and ID tell the tenant from others of its name.
+	Cluster kv.ClusterID `json:"cluster_id,string,omitempty"`
+	ID      kv.TenantID  `json:"id,omitempty"`
+}
+
+// SettingsOf returns those of a tenant in a cluster.
+func SettingsOf(t *Tenant, in kv.ClusterID, quotaBytes int64) *TenantSettings {
+	return &TenantSettings{t.Name, t.Prefix, quotaBytes, t.Share, in, t.Identity()}
 }
 
 // Check returns kv.ErrInvalid if a file is that of another tenant than the wanted one. s is nil for
@@ -37,7 +45,7 @@ func (k *Keeper) BoundSettings(ctx context.Context) (*TenantSettings, error) {
 	shards, err := k.host.TenantShards(ctx, false)
 	for i := range shards {
 		if shards[i].ID == t.Shard {
-			return &TenantSettings{t.Name, t.Prefix, shards[i].QuotaBytes, t.Share}, nil
+			return SettingsOf(t, k.host.Standing().Cluster, shards[i].QuotaBytes), nil
 		}
 	}
 	return nil, cmp.Or(err, errTenantChanged)

@@ -218,9 +218,7 @@ func (p *Replay) beginTenant(w io.Writer, m *merger) (err error) {
 			"another", e.Name)
 	}
 	m.sum.Revision, m.sum.Time = m.rest[0].Revision, milliTime(m.rest[0].asOf.UnixMilli())
-	m.sum.Owner = &auth.TenantSettings{
-		Name: e.Name, Prefix: e.Prefix, QuotaBytes: m.rest[0].QuotaBytes, Share: e.Share,
-	}
+	m.sum.Owner = auth.SettingsOf(&e.Tenant, p.base.Cluster, m.rest[0].QuotaBytes)
 	m.out, err = newTenantWriter(w, m.sum.Header, m.sum.Owner)
 	return err
 }

@@ -18,11 +18,12 @@ func FromBackup(
 	name string, src io.Reader, tenant string, file *os.File, opts Options,
 ) (kv.Revision, error) {
 	var entry auth.Tenant
+	var cluster kv.ClusterID
 	c := &converter{writer: newWriter(file, opts), sorter: filesort.New(opts.Temp)}
 	defer func() { c.sorter.Close() }()
 	to := c.sink()
 	to.Begin = func(h backup.Header) error {
-		c.found.Revision = h.Revision
+		c.found.Revision, cluster = h.Revision, h.Cluster
 		return nil
 	}
 	to.Users = func(t *auth.Tables) error {
@@ -37,9 +38,7 @@ func FromBackup(
 			return backup.Sink{}
 		}
 		c.found = t
-		c.opts.Owner = &auth.TenantSettings{
-			Name: t.Name, Prefix: entry.Prefix, QuotaBytes: t.QuotaBytes, Share: entry.Share,
-		}
+		c.opts.Owner = auth.SettingsOf(&entry, cluster, t.QuotaBytes)
 		return c.sink()
 	}
 	sum, err := backup.Read(name, src, to)

@@ -59,13 +59,17 @@ type restoreJob struct {
 func (j *restoreJob) run(ctx context.Context) error {
 	old := j.src.old
 	j.done = kvjson.RestoredTenant{Name: old.Name, From: j.src.revision, Created: old.Shard == 0}
-	if _, err := j.firstRevision(ctx); err != nil { // a refusal should cost no shard
+	switch first, err := j.firstRevision(ctx); { // a refusal should cost no shard
+	case err != nil:
 		return err
+	case first >= kv.BumpMax:
+		return kv.Invalid("the tenant would begin at revision %d, and the limit is %d; miruvor "+
+			"restore makes a cluster of the file", int64(first), int64(kv.BumpMax))
 	}
 	quota, err := j.quota(ctx)
 	n := auth.NewTenant{
 		Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Share: j.src.saved.Share,
-		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Bump != 0,
+		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Bump != 0, Former: j.src.former,
 	}
 	if err == nil && j.done.Created && len(n.Users) == 0 {
 		j.done.User, j.done.Password = old.Name, rand.Text()

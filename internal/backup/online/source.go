@@ -28,6 +28,8 @@ type Source struct {
 	old auth.Tenant
 	// saved is zero if the file does not say whose it is.
 	saved auth.TenantSettings
+	// former is set if that is another tenant of the same name and cluster.
+	former kv.TenantID
 	// file is a temporary snapshot in etcd's format.
 	file *os.File
 	// revision is that of the keys.
@@ -47,7 +49,37 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 	if err != nil {
 		return nil, err
 	}
-	return s.load(ctx, old, cmp.Or(from, name), data)
+	src, err := s.load(ctx, old, cmp.Or(from, name), data)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkFormer(ctx, src, from != ""); err != nil {
+		src.Close()
+		return nil, err
+	}
+	return src, nil
+}
+
+// checkFormer keeps the file of a deleted tenant from replacing the keys of the next one of its
+// name, unless that is asked for. An empty one may have been created to take the file.
+func (s *Service) checkFormer(ctx context.Context, src *Source, asked bool) error {
+	st, err := s.cfg.Node.Status(ctx)
+	old, saved := &src.old, &src.saved
+	if err != nil || saved.Cluster != st.Cluster || saved.Name != old.Name ||
+		saved.ID == old.Identity() {
+		return err
+	}
+	if src.former = saved.ID; asked || old.Shard == 0 || old.Former == saved.ID {
+		return nil
+	}
+	if store, err := s.cfg.Node.Tenant(ctx, old.Shard); err == nil {
+		first, err := store.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
+		if err == nil && len(first.KVs) == 0 {
+			return nil
+		}
+	}
+	return kv.Invalid("%s has the keys of an earlier tenant %q, which was deleted; if they are "+
+		"to replace those of this one, give --from-tenant %[2]q", sourceName, old.Name)
 }
 
 func (s *Service) tenant(ctx context.Context, name string) (auth.Tenant, error) {

@@ -43,6 +43,8 @@ type Settings struct {
 	OwnsUser bool `json:",omitempty"`
 	// Claimed is the revision up to which the default tenant had the prefix, if it had keys there.
 	Claimed kv.Revision `json:",omitempty"`
+	// Former is the deleted tenant of the same name whose backup was restored into this one.
+	Former kv.TenantID `json:",omitempty"`
 }
 
 // TenantState is the state of a tenant's shard. Package tenancy has the transitions.

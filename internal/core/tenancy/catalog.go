@@ -24,6 +24,7 @@ type Tenant struct {
 	Share    kv.Share    `json:"share,omitzero"`
 	OwnsUser bool        `json:"owns_user,omitempty"`
 	Claimed  kv.Revision `json:"claimed,omitempty"`
+	Former   kv.TenantID `json:"-"`
 	Handover Handover    `json:"handover,omitzero"`
 
 	// Paused means that its requests wait.
@@ -48,7 +49,7 @@ func (t *Tenant) HasOwnKeys() bool { return t.Name != "" && len(t.Prefix) == 0 }
 func (t *Tenant) Settings(quotaBytes int64) placement.Settings {
 	return placement.Settings{
 		ID: t.Identity(), Name: t.Name, QuotaBytes: quotaBytes, Prefix: t.Prefix, Share: t.Share,
-		OwnsUser: t.OwnsUser, Claimed: t.Claimed,
+		OwnsUser: t.OwnsUser, Claimed: t.Claimed, Former: t.Former,
 	}
 }
 
@@ -56,7 +57,7 @@ func tenantOf(s *placement.Shard) Tenant {
 	e := s.Tenant
 	return Tenant{
 		Name: e.Name, Shard: s.ID, ID: e.ID, Prefix: e.Prefix, Share: e.Share, OwnsUser: e.OwnsUser,
-		Claimed: e.Claimed, Since: e.Since, Paused: e.Job != 0,
+		Claimed: e.Claimed, Former: e.Former, Since: e.Since, Paused: e.Job != 0,
 	}
 }
 

@@ -90,6 +90,7 @@ func (j Job) Switch() Command {
 type Outcome struct {
 	QuotaBytes int64
 	Claimed    kv.Revision
+	Former     kv.TenantID
 }
 
 // Commit lets a job's shard serve, and removes the one that it replaces.
@@ -111,6 +112,7 @@ func Commit(shard kv.ShardID, o Outcome) Command {
 		if o.Claimed != 0 {
 			e.State, e.Claimed = placement.Clearing, o.Claimed
 		}
+		e.Former = cmp.Or(o.Former, e.Former)
 		return e.SetQuota(cmp.Or(o.QuotaBytes, e.QuotaBytes))
 	})
 }
