@@ -103,16 +103,15 @@ func (s *Service) beforeClaims(
 		return nil, err
 	}
 	for _, tenant := range t.Tenants {
-		isBefore := at < tenant.Claimed
-		if at == tenant.Claimed { // without keys to delete, this revision has outlasted the claim
-			keys := kv.PrefixRange(tenant.Prefix)
-			first, err := store.Range(ctx, kv.RangeRequest{Range: keys, Revision: at, Limit: 1})
-			if err != nil {
-				return nil, err
-			}
-			isBefore = len(first.KVs) > 0
+		if at > tenant.Claimed {
+			continue
 		}
-		if isBefore {
+		keys := kv.PrefixRange(tenant.Prefix)
+		first, err := store.Range(ctx, kv.RangeRequest{Range: keys, Revision: at, Limit: 1})
+		if err != nil {
+			return nil, err
+		}
+		if len(first.KVs) > 0 {
 			t = t.BeforeClaim(tenant.Name)
 		}
 	}

@@ -72,7 +72,8 @@ func (s TenantState) IsNew() bool { return s == Filling || s == Switching }
 // IsCurrent reports whether the shard has the keys of its tenant.
 func (s TenantState) IsCurrent() bool { return s != Detached && !s.IsNew() }
 
-// ClaimedUnknown is Settings.Claimed after a recovery has interrupted the claim. No key has it.
+// ClaimedUnknown is Settings.Claimed after a recovery has interrupted the claim, or a restore has
+// taken the default tenant back before it. No key has it.
 const ClaimedUnknown = kv.FirstRevision
 
 // Recovered returns the entry for a map that may have missed the end of its job. A new shard may

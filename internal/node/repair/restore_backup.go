@@ -75,6 +75,7 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 		err = r.chooseTenant(&sum)
 	} else if err == nil && r.users != nil {
 		r.addOmittedTenants(sum.Revision)
+		r.forgetLaterClaims(sum.Revision)
 	}
 	if err != nil {
 		return nil, err

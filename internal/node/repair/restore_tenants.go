@@ -79,6 +79,16 @@ func (r *restorer) addOmittedTenants(now kv.Revision) {
 	}
 }
 
+// forgetLaterClaims removes the revisions of claims that are above now, the backup's. The new
+// cluster gives those to other writes.
+func (r *restorer) forgetLaterClaims(now kv.Revision) {
+	for i := range r.users.Tenants {
+		if t := &r.users.Tenants[i]; t.Claimed > now {
+			t.Claimed = placement.ClaimedUnknown
+		}
+	}
+}
+
 // emptyTenantBytes is what a tenant weighs beside its keys and values, so that small ones spread.
 const emptyTenantBytes = 1 << 20
 
