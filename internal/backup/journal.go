@@ -72,7 +72,8 @@ type Journal struct {
 	catalog                  catalog
 	seen                     time.Time
 	usersVersion, mapVersion uint64
-	end                      time.Time
+	// reached is seen as of the last read of the tenants, and end is when Finish was called.
+	reached, end time.Time
 }
 
 // StartJournal records until Finish or Close is called, or ctx ends. It begins with the changes
@@ -117,7 +118,9 @@ func (j *Journal) run(ctx context.Context) {
 		}
 		if time.Since(last) >= pause || !j.end.IsZero() {
 			last, pause = time.Now(), j.opts.Interval
-			j.readTenants(ctx)
+			if j.readTenants(ctx); ctx.Err() == nil {
+				j.reached = j.seen
+			}
 		}
 	}
 }
@@ -206,7 +209,8 @@ func acquire(semaphore chan struct{}) (release func()) {
 }
 
 // Finish records all up to now, and stops. It calls lacks for the tenants that could not be read
-// so far, and reports whether there was any tenant.
+// so far, and reports whether there was any tenant. If the context has ended, the journal ends
+// with its last read.
 func (j *Journal) Finish(lacks func(tenant string, cause error)) (hadTenants bool) {
 	close(j.finishing)
 	defer time.AfterFunc(finishTimeout, j.cancel).Stop()
@@ -216,7 +220,7 @@ func (j *Journal) Finish(lacks func(tenant string, cause error)) (hadTenants boo
 			lacks(e.Name, cmp.Or(t.err, kv.ErrNoLeader))
 		}
 	}
-	return len(j.tenants) > 0
+	return len(j.tenants) > 0 && !j.reached.IsZero()
 }
 
 // Bytes is about the size of the file.
@@ -224,7 +228,7 @@ func (j *Journal) Bytes() int64 { return j.spool.size.Load() }
 
 // Write writes the file to w. After an error, it may be called again.
 func (j *Journal) Write(w io.Writer) error {
-	h := Header{Cluster: j.opts.Cluster, Revision: j.opts.Revision, Time: j.end}
+	h := Header{Cluster: j.opts.Cluster, Revision: j.opts.Revision, Time: j.reached}
 	out, err := startWriter(w, h, versionJournal)
 	if err != nil {
 		return err

@@ -191,6 +191,8 @@ func (p *Replay) adoptLater() {
 		for _, e := range byName(later.Tenants) {
 			if p.lacksClaim(&e) || later.isNext && p.mayHaveServed(&e) {
 				p.catalog.adopt(&e, later.catalog)
+			} else if later.isNext && p.mayHaveTakenName(&e) {
+				delete(p.tenants, p.catalog.Tenants[e.Name].Shard)
 			}
 		}
 	}
@@ -202,10 +204,20 @@ func (p *Replay) mayHaveServed(e *catalogEntry) bool {
 	switch {
 	case old != nil && old.Shard == e.Shard:
 		return false
+	case old != nil && old.Identity() != e.Identity():
+		return t != nil && t.existed
 	case old != nil || e.Claimed != 0: // in doubt, the keys are still where they were
 		return t != nil && t.Revision != 0 && !t.asOf.After(p.target.Time)
 	}
 	return t == nil || t.existed
+}
+
+// mayHaveTakenName reports whether a tenant has the name of another in the catalog, since an
+// unknown time: the journal lacks its first shard. Then the keys of neither are safe to restore.
+func (p *Replay) mayHaveTakenName(e *catalogEntry) bool {
+	old := p.catalog.Tenants[e.Name]
+	return old != nil && old.Identity() != e.Identity() &&
+		p.tenants[kv.ShardID(e.Identity())] == nil
 }
 
 // listTenants returns the wanted tenants whose keys are known, by shard.

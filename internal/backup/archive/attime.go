@@ -23,7 +23,7 @@ func (p Past) At(ctx context.Context, t time.Time) (timeline.Moment, error) {
 			continue
 		}
 		end, times, err := p.timesAfter(ctx, f)
-		if err != nil {
+		if err != nil && p.Tenant == "" { // another tenant has its own times
 			return timeline.Moment{}, err
 		}
 		m, tooEarly := times.At(t)

@@ -74,8 +74,8 @@ type File struct {
 	Time     time.Time
 	Revision kv.Revision
 	Bytes    int64
-	// HasHistory and HasJournal tell which files of changes follow it. List sets them.
-	HasHistory, HasJournal bool
+	// These tell which files of changes follow it. List sets them.
+	HasHistory, HasJournal, hasPartial bool
 }
 
 // clockSkewMax is how far the clocks of two machines may differ without a warning.
@@ -136,6 +136,7 @@ func listed(files []File, names map[string]bool) []File {
 	for i := range files {
 		f := &files[i]
 		f.HasHistory, f.HasJournal = names[historyName(f.Name)], names[journalName(f.Name)]
+		f.hasPartial = names[partialName(f.Name)]
 	}
 	slices.SortFunc(files, func(a, b File) int {
 		return strings.Compare(a.Name, b.Name) // they begin with the time

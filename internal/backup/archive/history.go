@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,8 @@ import (
 const (
 	historySuffix = ".history"
 	journalSuffix = ".journal"
+	// partialSuffix is for the journal of a node that did not take the next backup.
+	partialSuffix = ".partial" + journalSuffix
 )
 
 func historyName(backup string) string {
@@ -30,10 +31,16 @@ func journalName(backup string) string {
 	return strings.TrimSuffix(backup, nameSuffix) + journalSuffix
 }
 
+func partialName(backup string) string {
+	return strings.TrimSuffix(backup, nameSuffix) + partialSuffix
+}
+
 // owns reports whether a name is that of a backup, a history or a journal of o.
 func (o Owner) owns(name string) bool {
-	if suffix := path.Ext(name); suffix == historySuffix || suffix == journalSuffix {
-		name = strings.TrimSuffix(name, suffix) + nameSuffix
+	for _, suffix := range []string{historySuffix, partialSuffix, journalSuffix} {
+		if stem, found := strings.CutSuffix(name, suffix); found {
+			name = stem + nameSuffix
+		}
 	}
 	f, ok := parseName(name)
 	return ok && f.Owner == o
@@ -60,6 +67,9 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 	if in, name, err := split(address); err == nil {
 		if f, ok := parseName(name); ok {
 			files, _ := in.List(ctx) // the named one needs no right to list
+			f.hasPartial = slices.ContainsFunc(files, func(e File) bool {
+				return e.Name == f.Name && e.hasPartial
+			})
 			files = slices.DeleteFunc(files, func(e File) bool {
 				return e.Owner != f.Owner || e.Name >= f.Name || e.Revision > f.Revision
 			})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/backup"
@@ -78,30 +79,67 @@ func (s *Scheduler) writeJournal(ctx context.Context, next File, omitted []strin
 	})
 }
 
-// findJournal returns the backup whose journal has a time, or the zero File.
+// writePartial ends the journal of a node that stops or has lost the job, and writes it. The node
+// that goes on can't read what the tenants have compacted or removed by then.
+func (s *Scheduler) writePartial(ctx context.Context) {
+	r := s.journal.Swap(nil)
+	defer r.close()
+	if r == nil || !r.Finish(func(string, error) {}) {
+		return
+	}
+	err := retryChanges(ctx, func() error {
+		files, err := s.plan.To.List(ctx)
+		// Retention may have removed the backup, or a node that began earlier has written one.
+		lacksIt := func(f File) bool { return f.Name == r.after.Name && !f.hasPartial }
+		if !slices.ContainsFunc(files, lacksIt) {
+			return err
+		}
+		return s.plan.create(ctx, partialName(r.after.Name), 2*r.Bytes(), r.Write)
+	})
+	if err != nil {
+		s.log.Warn("the journal since the last backup can't be written", "err", err)
+	}
+}
+
+// findJournal returns the journal for a time and its backup, or no name.
 //
-// A backup reads its tenants some time after it has begun. So the journal before it lasts until
-// the backup is complete, and has priority.
-func (p Past) findJournal(ctx context.Context, t time.Time) (File, error) {
+// The first one that reaches the time has priority. A backup reads its tenants some time after it
+// has begun, so the journal before it lasts until it is complete. And a partial journal began
+// before the other one of its backup.
+func (p Past) findJournal(ctx context.Context, t time.Time) (found string, after File) {
 	last := len(p.files) - 1
 	for last >= 0 && p.files[last].Time.After(t) {
 		last--
 	}
 	for i := max(last-1, 0); i <= last; i++ {
-		journal, err := p.open(ctx, journalName(p.files[i].Name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
+		f := p.files[i]
+		names := []string{journalName(f.Name)}
+		if f.hasPartial {
+			names = slices.Insert(names, 0, partialName(f.Name))
 		}
-		if err != nil {
-			return File{}, err
-		}
-		h, ok := backup.PeekJournal(journal.buffer())
-		_ = journal.Close()                        // it was only read
-		if i == last || !ok || !h.Time.Before(t) { // if it is damaged, its reader says how
-			return p.files[i], nil
+		for _, name := range names {
+			switch end, err := p.endOfJournal(ctx, name); {
+			case !end.Before(t):
+				return name, f
+			case i == last && !errors.Is(err, fs.ErrNotExist): // its reader reports any damage
+				found, after = name, f
+			}
 		}
 	}
-	return File{}, nil
+	return found, after
+}
+
+// endOfJournal returns the time up to which a journal reaches, or zero if it can't be read.
+func (p Past) endOfJournal(ctx context.Context, name string) (end time.Time, _ error) {
+	journal, err := p.open(ctx, name)
+	if err != nil {
+		return end, err
+	}
+	defer journal.Close()
+	if h, ok := backup.PeekJournal(journal.buffer()); ok {
+		end = h.Time
+	}
+	return end, nil
 }
 
 // buffer lets the caller peek at the file.

@@ -331,11 +331,90 @@ func TestJournalAfterARestart(t *testing.T) {
 		h.want(before, "p/1 a: new old b: old (b earlier) (users earlier)")
 		h.want(after, "a: new old p: p/1 p/2 b: another c: 1 2 (c later) (users earlier)")
 
-		must(0, os.Remove(h.journals()[0])) // as of release 0.3.0
+		for _, name := range h.journals() { // as of release 0.3.0
+			must(0, os.Remove(name))
+		}
 		past := must(FindPast(h.t.Context(), h.dir))
 		past.files, past.Until = past.files[:1], after
 		h.wantFrom(past, 3,
-			"a: old b: old (a earlier) (b earlier) (c lost) (p lost) (users earlier)")
+			"a: old (a earlier) (b lost) (c lost) (p lost) (users earlier)")
+	})
+}
+
+// What only the first node has read outlasts its job, and goes with its backup.
+func TestPartialJournal(t *testing.T) {
+	for name, interrupt := range map[string]func(*host){
+		"two restarts": func(h *host) {
+			for range 2 {
+				h.stop()
+				h.start()
+				h.mark()
+			}
+			elapse(hostEvery)
+		},
+		"another node takes over": func(h *host) {
+			other := answer(2, false, &kv.BackupStatus{Running: true})
+			h.other.Store(&other)
+			elapse(hostEvery)
+			next := NewScheduler(h.scheduler.plan, h, h.scheduler.log)
+			next.ensureJournal(h.t.Context(), us)
+			must(0, next.make(h.t.Context(), us, 0))
+			next.journal.Swap(nil).close()
+			h.other.Store(new(answer(2, false, next.Status())))
+			elapse(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHost(t, func(h *host, a, _ *shard) {
+				h.put(h, "p/1", 0)
+				h.put(h.claim(), "p/2", 0)
+				must(a.LeaseGrant(h.t.Context(), kv.LeaseGrantRequest{ID: 7, TTL: 7000}))
+				h.put(a, "leased", 7)
+				at := h.mark()
+				must(a.LeaseRevoke(h.t.Context(), 7))
+				h.replace("p")
+				interrupt(h)
+				h.want(at, "a: leased old 7=7000s b: old p: p/1 p/2")
+				elapse(4 * hostEvery)
+				if left := must(filepath.Glob(h.dir + "/*" + partialSuffix)); len(left) > 0 {
+					h.t.Errorf("retention has left %v", left)
+				}
+			})
+		})
+	}
+}
+
+func TestNameReusedWhileNoNodeRecords(t *testing.T) {
+	withHost(t, func(h *host, _, _ *shard) {
+		h.stop()
+		a, b := h.add(auth.Tenant{Name: "a"}, "1"), h.add(auth.Tenant{Name: "b"}, "1")
+		at := h.mark()
+		h.add(auth.Tenant{Name: "a", ID: kv.TenantID(a.id)}, "restored")
+		h.put(b, "2", 0)
+		h.compact(b)
+		h.start()
+		elapse(hostEvery)
+		h.want(at, "b: 1 2 (a lost) (b later) (users earlier)")
+	})
+}
+
+func TestTenantDespiteDamageToOtherFiles(t *testing.T) {
+	withHost(t, func(h *host, a, _ *shard) {
+		elapse(hostEvery)
+		h.put(h, "new", 0)
+		h.put(a, "new", 0)
+		at := h.mark()
+		elapse(hostEvery)
+		past := must(FindPast(h.t.Context(), h.dir))
+		must(0, os.Truncate(h.journals()[0], 9))
+		must(0, os.Truncate(filepath.Join(h.dir, historyName(past.files[1].Name)), 9))
+		past.Until, past.Tenant = at, "a"
+		h.wantFrom(past, must(past.At(h.t.Context(), at)).Revision, "new old")
+
+		must(0, os.Truncate(h.journals()[1], 9))
+		if _, err := past.Write(h.t.Context(), io.Discard, 1, h.dir); err == nil {
+			h.t.Error("the damage to its own journal is not reported")
+		}
 	})
 }
 

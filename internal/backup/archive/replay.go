@@ -90,21 +90,21 @@ func (p Past) replayTenants(
 	if missing = allParts; p.Tenant != "" {
 		missing = backup.TenantParts
 	}
-	base, err := p.findJournal(ctx, t)
-	if base.Name == "" {
-		return missing, err
+	journal, base := p.findJournal(ctx, t)
+	if journal == "" {
+		return missing, nil
 	}
 	parts := backup.TenantParts
 	if base == f {
 		parts = missing
 	}
-	err = p.read(ctx, base.Name, func(name string, src io.Reader) error {
+	err := p.read(ctx, base.Name, func(name string, src io.Reader) error {
 		return replay.Start(name, src, parts)
 	})
 	if err != nil {
 		return 0, err
 	}
-	return missing &^ parts, p.read(ctx, journalName(base.Name), replay.ContinueTenants)
+	return missing &^ parts, p.read(ctx, journal, replay.ContinueTenants)
 }
 
 func (p Past) read(ctx context.Context, name string, use func(string, io.Reader) error) error {

@@ -121,6 +121,8 @@ const (
 	// attempts limits the tries at a backup that is overtaken by compaction, and at a
 	// history that could not be stored.
 	attempts = 3
+	// stopTimeout is how long a node that stops may take to write its journal.
+	stopTimeout = 3 * time.Second
 )
 
 func (p *Plan) checkInterval() time.Duration {
@@ -132,7 +134,11 @@ func (s *Scheduler) Run(ctx context.Context) {
 	if s.plan.To == nil {
 		return
 	}
-	defer func() { s.journal.Swap(nil).close() }()
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		defer cancel()
+		s.writePartial(ctx)
+	}()
 	pause := checkIntervalMin
 	for {
 		select {
@@ -146,7 +152,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		s.learn(answers)
 		if r := s.journal.Load(); r != nil && !s.isLast(r.after) { // another node has taken over
-			s.journal.Swap(nil).close()
+			s.writePartial(ctx)
 		}
 		if s.hasListedFuture() { // so that the status follows its removal
 			_, _ = s.list(ctx, ownerOf(&answers[0].Status)) // the next backup reports a failure
@@ -498,7 +504,8 @@ func (s *Scheduler) removeOld(ctx context.Context, owner Owner) error {
 
 // remove removes a backup, and first its changes: nothing would find them without the backup.
 func (s *Scheduler) remove(ctx context.Context, f File) error {
-	for _, name := range []string{historyName(f.Name), journalName(f.Name), f.Name} {
+	names := []string{historyName(f.Name), journalName(f.Name), partialName(f.Name), f.Name}
+	for _, name := range names {
 		if err := s.plan.To.Remove(ctx, name); err != nil {
 			return err
 		}

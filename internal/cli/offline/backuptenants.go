@@ -112,7 +112,8 @@ func PrintCoverage(out io.Writer, made *backup.Replayed) {
 	}
 	if !c.UsersAt.IsZero() {
 		fmt.Fprintf(out, "miruvor: users, settings and the list of tenants may lack the changes "+
-			"after %s\n", formatTime(c.UsersAt))
+			"after %s. A tenant that was made since may be missing, and a prefix that it claimed "+
+			"is then empty\n", formatTime(c.UsersAt))
 	}
 }
 

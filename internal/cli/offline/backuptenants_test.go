@@ -25,8 +25,8 @@ miruvor: tenants that may lack the writes of the last 300ms: "a", "e"
 miruvor: tenants as of 2026-05-17T14:29:00Z, which is 1m0s earlier: "b"
 miruvor: tenants as of 2026-05-17T14:31:00Z, which is 1m0s later: "c"
 miruvor: tenants that are lost, since these files lack their keys: "d"
-miruvor: users, settings and the list of tenants may lack the changes after 2026-05-17T13:30:00Z
-`
+miruvor: users, settings and the list of tenants may lack the changes after 2026-05-17T13:30:00Z.` +
+		" A tenant that was made since may be missing, and a prefix that it claimed is then empty\n"
 	var got strings.Builder
 	if PrintCoverage(&got, &made); got.String() != want {
 		t.Errorf("got:\n%s", &got)
