@@ -146,7 +146,10 @@ func (m *Manager) do(ctx context.Context, a tenancy.Action) (err error) {
 	case tenancy.Import:
 		err = m.Import(ctx)
 	case tenancy.Clear:
-		_, err = m.clear(ctx, a.Shard)
+		// After a recovery, the old copy may be the last.
+		if _, err = m.FirstKey(ctx, a.Shard); err == nil {
+			_, err = m.clear(ctx, a.Shard)
+		}
 	case tenancy.Release:
 		err = m.release(ctx, a.Shard)
 	case tenancy.Claim:

@@ -226,8 +226,10 @@ func (c *tenantCommand) confirmDelete(cmd *cobra.Command, name string) error {
 		return err
 	}
 	keys := countOfKeys(t.Keys)
-	if t.Revision == 0 { // no replica has answered
-		keys = "all its keys"
+	if t.Revision == 0 || t.State == kvjson.TenantLost { // no replica knows them
+		if keys = "all its keys"; t.Prefix != "" {
+			keys += ", also those that default may still have"
+		}
 	}
 	return term.Confirm(cmd, fmt.Sprintf("Delete the tenant %s with %s?", t.Name, keys))
 }

@@ -2,17 +2,25 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// TenantName returns the name of a shard's tenant, "" if the map has none.
-func (m *Map) TenantName(shard kv.ShardID) string {
-	if i, found := m.findTenant(shard); found {
-		return m.Tenants[i].Tenant.Name
+// TenantName returns the name by which commands reach a shard, or "" if it is no tenant's. That of
+// a detached shard is its RecoveredName, if a tenant has the other.
+func (m *Map) TenantName(id kv.ShardID) string {
+	i, found := m.findTenant(id)
+	if !found {
+		return ""
 	}
-	return ""
+	e := m.Tenants[i].Tenant
+	hasName := func(s Shard) bool { return s.Tenant.Name == e.Name && s.Tenant.State.IsCurrent() }
+	if e.State == Detached && m.System.Catalog != 0 && slices.ContainsFunc(m.Tenants, hasName) {
+		return RecoveredName(id)
+	}
+	return e.Name
 }
 
 // NameShards is kv.NameShards, except that it calls shards by their tenants if these have a name.

@@ -253,10 +253,10 @@ func (m *Map) TenantsStatus(runs func(kv.NodeID) bool) kv.TenantsStatus {
 	for i := range m.Tenants {
 		s := &m.Tenants[i]
 		if s.Tenant.Lost {
-			st.Lost = append(st.Lost, s.Tenant.Name)
+			st.Lost = append(st.Lost, m.TenantName(s.ID))
 		}
 		if !slices.ContainsFunc(s.Nodes, runs) {
-			st.Unreached = append(st.Unreached, s.Tenant.Name)
+			st.Unreached = append(st.Unreached, m.TenantName(s.ID))
 		}
 	}
 	return st

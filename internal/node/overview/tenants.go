@@ -69,7 +69,9 @@ func (t *View) diagnoseTenants(answers []Answer) {
 		t.Warnings = append(t.Warnings, answers[i].Status.Tenants.Failures...)
 	}
 	if lost := newestTenants(answers).Lost; len(lost) > 0 {
-		t.report("the keys of %s are lost: run miruvor tenant restore, or miruvor tenant delete",
+		t.report("the keys of %s are lost: run miruvor tenant restore, or miruvor tenant delete. "+
+			"If a prefix was being claimed, first try miruvor tenant create with --adopt, then "+
+			"with --prefix",
 			placement.NameTenants(lost, shardsNamedMax))
 	}
 	missing := t.TenantsMissing()
