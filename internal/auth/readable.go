@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
@@ -13,6 +14,9 @@ type Readable struct {
 	Parts kv.RangeSet
 	// Restricted means that the parts are not all of it.
 	Restricted bool
+	// Across is the error for a write, if root has left open which tenant it means. It then reads
+	// the default one.
+	Across error
 	// Retired is the history that the caller may not read.
 	Retired placement.Retired
 }
@@ -45,8 +49,10 @@ func (k *Keeper) admitParts(ctx context.Context, keys kv.Range) (Readable, error
 	var reads kv.TxnRequest
 	var has *rights
 	t, err := k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
-		if first, second := r.view.catalog.Owners(keys); r.root && first != second {
+		if first, second := r.view.catalog.Owners(keys); r.root && first != second &&
+			sessionOf(ctx).credentials().Tenant == "" {
 			sessionOf(ctx).inDefault.Store(true) // OmittedTenants has the others
+			readable.Across = tenancy.Across(first, second)
 		}
 		refused, own := mayRead(u, r, keys), kv.RangeSet(r.read).Intersect(keys)
 		if refused != nil && !r.outdated && len(own) > 0 {

@@ -63,7 +63,7 @@ func (s *session) credentials() Credentials {
 // asked returns the tenant that a request has chosen, if any.
 func (s *session) asked() string {
 	if s != nil && s.inDefault.Load() {
-		return cmp.Or(s.Tenant, DefaultTenant)
+		return DefaultTenant
 	}
 	return s.credentials().Tenant
 }

@@ -47,7 +47,9 @@ func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*k
 		call = "UndoPreview"
 	}
 	err := in.run(ctx, call, req.Keys, func(j *job) error {
-		u.job = j
+		if u.job = j; j.readable.Across != nil { // the revision may be that of either
+			return j.readable.Across
+		}
 		return u.undoAll(ctx)
 	})
 	if errors.Is(err, kv.ErrCompacted) {
