@@ -172,6 +172,7 @@ func (p *Replay) Write(w io.Writer) (r Replayed, err error) {
 		r.Time = milliTime(p.target.Time.UnixMilli())
 	}
 	p.adoptLater()
+	p.claimNewPrefixes()
 	if m.rest, r.Coverage = p.listTenants(); p.target.Tenant == "" {
 		err = p.beginCluster(w, &m)
 	} else {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
@@ -36,7 +37,9 @@ type TenantAsOf struct {
 // pastTenants is the part of a Replay for the users, and all tenants but the default one.
 type pastTenants struct {
 	// base is their backup.
-	base       Header
+	base Header
+	// lastID is the highest of its tenants.
+	lastID     kv.TenantID
 	hasJournal bool
 	tenants    map[kv.ShardID]*replayed
 	// catalog is the last one that is known up to the target. It was current at catalogAsOf.
@@ -60,6 +63,9 @@ func (p *Replay) startTenants(to *Sink) {
 	}
 	to.Users = func(t *auth.Tables) error {
 		p.catalog = newCatalog(t, nil)
+		for i := range t.Tenants {
+			p.lastID = max(p.lastID, t.Tenants[i].Identity())
+		}
 		return nil
 	}
 	to.Tenant = func(section Tenant) Sink {
@@ -69,7 +75,7 @@ func (p *Replay) startTenants(to *Sink) {
 	}
 }
 
-// ContinueTenants reads the journal. It returns the errors of Read.
+// ContinueTenants reads a journal, after any that began before it. It returns the errors of Read.
 func (p *Replay) ContinueTenants(name string, src io.Reader) error {
 	var now catalog
 	h, err := readJournal(name, src, p.takeSpan, func(c *catalogChange) {
@@ -218,6 +224,16 @@ func (p *Replay) mayHaveTakenName(e *catalogEntry) bool {
 	old := p.catalog.Tenants[e.Name]
 	return old != nil && old.Identity() != e.Identity() &&
 		p.tenants[kv.ShardID(e.Identity())] == nil
+}
+
+// claimNewPrefixes makes a restored cluster delete what the default tenant has under the prefixes
+// of new tenants. Its keys may be older than the catalog, and those of an earlier user.
+func (p *Replay) claimNewPrefixes() {
+	for _, e := range byName(p.catalog.Tenants) {
+		if len(e.Prefix) > 0 && e.Claimed == 0 && e.Identity() > p.lastID {
+			e.Claimed, p.catalog.Tenants[e.Name] = placement.ClaimedUnknown, &e
+		}
+	}
 }
 
 // listTenants returns the wanted tenants whose keys are known, by shard.

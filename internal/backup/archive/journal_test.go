@@ -384,6 +384,32 @@ func TestPartialJournal(t *testing.T) {
 	}
 }
 
+func TestTimeAfterAPartialJournal(t *testing.T) {
+	withHost(t, func(h *host, a, _ *shard) {
+		h.put(a, "new", 0)
+		h.add(auth.Tenant{Name: "p", Prefix: []byte("p/")})
+		h.mark()
+		h.stop()
+		at := h.mark()
+		h.delete(a, "new")
+		h.compact(a)
+		h.start()
+		elapse(hostEvery)
+		h.want(at, "a: new old b: old p: (users earlier)")
+
+		var file bytes.Buffer
+		past := must(FindPast(h.t.Context(), h.dir))
+		past.Until = at
+		must(past.Write(h.t.Context(), &file, 1, h.dir))
+		must(backup.Read("file", &file, backup.Sink{Users: func(all *auth.Tables) error {
+			if must(all.Tenant("p")).Claimed == 0 {
+				h.t.Error("the default tenant would keep older keys under the new prefix")
+			}
+			return nil
+		}}))
+	})
+}
+
 func TestNameReusedWhileNoNodeRecords(t *testing.T) {
 	withHost(t, func(h *host, _, _ *shard) {
 		h.stop()

@@ -101,6 +101,10 @@ func (p Past) replayTenants(
 	err := p.read(ctx, base.Name, func(name string, src io.Reader) error {
 		return replay.Start(name, src, parts)
 	})
+	// The other journal may lack what was compacted before it began.
+	if partial := partialName(base.Name); err == nil && base.hasPartial && journal != partial {
+		err = p.read(ctx, partial, replay.ContinueTenants)
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -50,8 +50,8 @@ func (b *backupCommand) download(
 	})
 	if bar.End(); b.revision != 0 && sum.Users > 0 && b.signIn.tenant == "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: the tenants are as of now, since each has "+
-			"its own revisions; --tenant NAME writes the past of one. A prefix whose keys were "+
-			"claimed after that revision is as of then, and no tenant")
+			"its own revisions; --tenant NAME writes the past of one. A prefix that had keys "+
+			"then, and was claimed later, is as of then, and no tenant")
 	}
 	return sum, err
 }
