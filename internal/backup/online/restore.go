@@ -58,7 +58,9 @@ type restoreJob struct {
 
 func (j *restoreJob) run(ctx context.Context) error {
 	old := j.src.old
-	j.done = kvjson.RestoredTenant{Name: old.Name, From: j.src.revision, Created: old.Shard == 0}
+	j.done = kvjson.RestoredTenant{
+		Name: old.Name, From: j.src.revision, Created: old.Shard == 0, Nameless: j.src.nameless,
+	}
 	switch first, err := j.firstRevision(ctx); { // a refusal should cost no shard
 	case err != nil:
 		return err

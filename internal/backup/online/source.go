@@ -26,8 +26,9 @@ const sourceName = "the backup"
 type Source struct {
 	// old is the tenant to replace. It has only a name if there is none.
 	old auth.Tenant
-	// saved is zero if the file does not say whose it is.
-	saved auth.TenantSettings
+	// saved is zero for a rewind, and if the file is nameless: it does not say whose it is.
+	saved    auth.TenantSettings
+	nameless bool
 	// former is set if that is another tenant of the same name and cluster.
 	former kv.TenantID
 	// file is a temporary snapshot in etcd's format.
@@ -57,6 +58,7 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 		src.Close()
 		return nil, err
 	}
+	src.nameless = src.saved.Name == "" && from != auth.DefaultTenant
 	return src, nil
 }
 

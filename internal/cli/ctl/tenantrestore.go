@@ -177,6 +177,10 @@ func (c *restoreCommand) run(cmd *cobra.Command, job httpclient.Job, fields ...t
 	if line.Clear(); err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
+	if t.Nameless && !t.Created {
+		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: the file does not say whose keys it "+
+			"has; check that they are this tenant's")
+	}
 	if c.json || c.output.Value == term.OutputJSON {
 		return term.PrintJSON(cmd.OutOrStdout(), t)
 	}

@@ -15,6 +15,8 @@ type RestoredTenant struct {
 	Compacted kv.Revision `json:"compacted"`
 	Keys      int64       `json:"keys"`
 	Leases    int64       `json:"leases"`
+	// Nameless means that the file does not say whose keys it has.
+	Nameless bool `json:"nameless,omitempty"`
 	// Created is true for a new tenant. User and Password are set if it has a new user.
 	Created  bool   `json:"created"`
 	User     string `json:"user,omitempty"`
