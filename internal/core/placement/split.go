@@ -171,3 +171,12 @@ func (d *Descriptor) Divide() (rest, child Descriptor) {
 	child.Splits, child.SplitsAfter = 0, 0
 	return rest, child
 }
+
+// HasMissed reports whether a replica has split or merged, and the map has not even planned that.
+func (m *Map) HasMissed(d *Descriptor) bool {
+	s := m.Shard(d.Shard)
+	if s == nil || d.Shard.IsSystem() || d.RangeEpoch <= s.Epoch {
+		return false
+	}
+	return d.RangeEpoch > s.Epoch+1 || s.Split == nil && !m.PlansMerge()
+}

@@ -48,10 +48,10 @@ func ResumedMap(r *Report, newest *placement.Map) (placement.Map, []string, erro
 	var fence uint64
 	for _, rep := range r.Replicas {
 		fence = max(fence, rep.Fence)
-		if s := newest.Shard(rep.Shard); rep.Voters() == 1 && !rep.Shard.IsSystem() &&
-			s != nil && s.Epoch > rep.RangeEpoch {
-			return *newest, nil, kv.Invalid("the recovered copy of shard %d has missed a split "+
-				"or a merge; use a plan, as miruvor recover --help describes", uint32(rep.Shard))
+		if !fitsMap(&rep, newest) {
+			return *newest, nil, kv.Invalid("this copy of shard %d and the newest map differ by a "+
+				"split or a merge; use a plan, as miruvor recover --help describes",
+				uint32(rep.Shard))
 		}
 	}
 	skipped := *newest
@@ -60,6 +60,14 @@ func ResumedMap(r *Report, newest *placement.Map) (placement.Map, []string, erro
 	}
 	next, err := tenancy.Recover()(&skipped)
 	return next, Warnings(newest, fence), err
+}
+
+// fitsMap reports whether a replica and a map will agree on its range. A recovered replica learns
+// of no split or merge that it has missed.
+func fitsMap(r *replica.Replayed, m *placement.Map) bool {
+	s := m.Shard(r.Shard)
+	isBehind := s != nil && !r.Shard.IsSystem() && r.Voters() == 1 && s.Epoch > r.RangeEpoch
+	return !isBehind && !m.HasMissed(&r.Descriptor)
 }
 
 // Resume durably gives the system shard the result of ResumedMap. The maps in its log are older,

@@ -149,6 +149,9 @@ func findOrphans(
 		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(d, &o.known)
+		if o.known.HasMissed(d) && o.lacksMajority(o.known.System.Nodes) { // else it is told
+			orphan.Obstacle = errors.New("the shard map has missed its split or merge")
+		}
 		o.Orphans = append(o.Orphans, orphan)
 	}
 	for _, id := range loss.Shards {
@@ -248,14 +251,18 @@ func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 	if mapped == nil || len(mapped.Nodes) == 0 {
 		return false
 	}
+	missed := o.known.Version() > d.MapVersion && !slices.Equal(mapped.Nodes, d.Nodes)
+	return o.lacksMajority(mapped.Nodes) && missed
+}
+
+func (o *orphanage) lacksMajority(nodes []kv.NodeID) bool {
 	left := 0
-	for _, id := range mapped.Nodes {
+	for _, id := range nodes {
 		if o.isLeft(id) {
 			left++
 		}
 	}
-	missed := o.known.Version() > d.MapVersion && !slices.Equal(mapped.Nodes, d.Nodes)
-	return left <= len(mapped.Nodes)/2 && missed
+	return left <= len(nodes)/2
 }
 
 func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
