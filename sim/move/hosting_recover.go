@@ -155,11 +155,11 @@ func (r *hostingRun) checkKept(m *placement.Map, before []*recovery.Report) {
 
 // isSaidLost reports whether a recovery has said that the default tenant may lack a prefix.
 func isSaidLost(done *sim.Recovery, name string) bool {
+	if done.Plan == nil {
+		return false
+	}
 	key := ownerKey(name)
 	isUnknown := tenancy.Overlapping(recovery.NewestMap(done.Reports), key) == nil
-	if done.Plan == nil {
-		return isUnknown
-	}
 	return isUnknown && strings.Contains(strings.Join(done.Plan.Warnings, ""), "may be empty") ||
 		slices.ContainsFunc(done.Plan.Shards[1:], func(s recovery.Shard) bool {
 			return s.State == recovery.Empty && s.Range().Contains(key)

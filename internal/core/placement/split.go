@@ -172,11 +172,16 @@ func (d *Descriptor) Divide() (rest, child Descriptor) {
 	return rest, child
 }
 
-// HasMissed reports whether a replica has split or merged, and the map has not even planned that.
+// HasMissed reports whether a replica has begun a split or a merge that the map has not planned.
 func (m *Map) HasMissed(d *Descriptor) bool {
-	s := m.Shard(d.Shard)
-	if s == nil || d.Shard.IsSystem() || d.RangeEpoch <= s.Epoch {
+	switch s := m.Shard(d.Shard); {
+	case d.Merge != nil && d.Merge.Number > m.Version():
+		return true
+	case s == nil || d.Shard.IsSystem() || d.RangeEpoch < s.Epoch:
 		return false
+	case d.RangeEpoch == s.Epoch:
+		return d.Split != nil && s.Split == nil
+	default:
+		return d.RangeEpoch > s.Epoch+1 || d.Split != nil || s.Split == nil && !m.PlansMerge()
 	}
-	return d.RangeEpoch > s.Epoch+1 || s.Split == nil && !m.PlansMerge()
 }

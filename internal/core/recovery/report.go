@@ -75,6 +75,14 @@ func ReadReport(
 	return r, err
 }
 
+// NewerMap returns m, unless the system shard's log has a newer map.
+func (r *Report) NewerMap(m *placement.Map) *placement.Map {
+	if r.Logged != nil && r.Logged.NewerThan(m) {
+		return r.Logged
+	}
+	return m
+}
+
 func stopped(id *member.Identity) replica.Stopped {
 	return replica.Stopped{Node: id.Node, Incarnation: id.ReplicaIncarnation()}
 }

@@ -42,9 +42,7 @@ func IsSuspended(e engine.Reader) (bool, error) {
 // ResumedMap returns the map with which a suspended node goes on, and its Warnings. newest is the
 // newest that any survivor has. The result is newer than all lost maps, and so passes their fences.
 func ResumedMap(r *Report, newest *placement.Map) (placement.Map, []string, error) {
-	if r.Logged != nil && r.Logged.NewerThan(newest) {
-		newest = r.Logged
-	}
+	newest = r.NewerMap(newest)
 	var fence uint64
 	for _, rep := range r.Replicas {
 		fence = max(fence, rep.Fence)

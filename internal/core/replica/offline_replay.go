@@ -40,6 +40,8 @@ type Replayed struct {
 	// Partial means that the data may not be what Written says. The replay has stopped before a
 	// merge, or an earlier one was interrupted.
 	Partial bool `json:"partial,omitempty"`
+	// Prepared is the split that the replay has dropped, if any.
+	Prepared *placement.Split `json:"-"`
 }
 
 // Replay applies the whole log of each replica, and finishes the merges in it. It drops splits that
@@ -248,6 +250,7 @@ func (p *replay) finish() (left []Replayed, err error) {
 		}
 		if found := p.found[d.Shard]; !given {
 			found.Descriptor, found.ID, found.Revision = d, self.ID, st.applied.Revision
+			found.Prepared = st.desc.Split
 			left = append(left, found)
 		}
 	}

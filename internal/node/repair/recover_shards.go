@@ -130,9 +130,14 @@ func findOrphans(
 		return o, err
 	}
 	recovered, err := o.recoveredBefore(e)
-	if err := errors.Join(err, o.markUnfilled(desc, e, logs)); err != nil {
+	if err != nil {
 		return o, err
 	}
+	replayed, err := report(desc, e, logs)
+	if err != nil {
+		return o, err
+	}
+	o.markUnfilled(replayed)
 	for _, s := range o.Shards {
 		s.Tenant = o.known.TenantName(s.ID)
 		d := o.described[s.ID]
@@ -149,9 +154,6 @@ func findOrphans(
 		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(d, &o.known)
-		if o.known.HasMissed(d) && o.lacksMajority(o.known.System.Nodes) { // else it is told
-			orphan.Obstacle = errors.New("the shard map has missed its split or merge")
-		}
 		o.Orphans = append(o.Orphans, orphan)
 	}
 	for _, id := range loss.Shards {
@@ -160,15 +162,40 @@ func findOrphans(
 				"copy of it", uint32(id), o.Name)
 		}
 	}
-	return o, nil
+	return o, o.checkLogs(replayed)
+}
+
+// checkLogs refuses a node whose logs hold a change that only a plan can finish or undo. That goes
+// for shards with a majority too.
+func (o *orphanage) checkLogs(r *recovery.Report) error {
+	m := r.NewerMap(&o.known)
+	mayLoseMaps := o.lacksMajority(m.System.Nodes) || o.lacksMajority(o.known.System.Nodes)
+	for _, rep := range r.Replicas {
+		keepsMajority := slices.Contains(o.WithMajority, rep.Shard)
+		if keepsMajority { // nothing undoes its split
+			rep.Split = rep.Prepared
+		}
+		var change string
+		switch {
+		case keepsMajority && o.lacksMajority(rep.VotingNodes()):
+			change = "a change of voters that ends its majority"
+		case !mayLoseMaps:
+			continue
+		case m.HasMissed(&rep.Descriptor):
+			change = "a split or a merge that this node's shard map lacks"
+		case !rep.Shard.IsSystem() && rep.Fence > m.Version():
+			change = "a change of tenants that this node's shard map lacks"
+		default:
+			continue
+		}
+		return kv.Invalid("nothing was changed: shard %d has %s; use a plan, as miruvor recover "+
+			"--help describes", uint32(rep.Shard), change)
+	}
+	return nil
 }
 
 // markUnfilled marks the replicas that lack the first keys of their tenants as incomplete.
-func (o *orphanage) markUnfilled(d *datadir.Description, e engine.Reader, logs datadir.Logs) error {
-	r, err := report(d, e, logs)
-	if err != nil {
-		return err
-	}
+func (o *orphanage) markUnfilled(r *recovery.Report) {
 	unfilled := map[kv.ShardID]bool{}
 	for _, rep := range r.Replicas {
 		s := cmp.Or(o.known.Shard(rep.Shard), cmp.Or(r.Logged, &o.known).Shard(rep.Shard))
@@ -178,7 +205,6 @@ func (o *orphanage) markUnfilled(d *datadir.Description, e engine.Reader, logs d
 	for i, s := range o.Shards {
 		o.Shards[i].Incomplete = s.Incomplete || unfilled[s.ID]
 	}
-	return nil
 }
 
 // recoveredBefore returns the shards that went on here without one of the lost nodes.
