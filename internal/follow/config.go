@@ -20,7 +20,9 @@ type Config struct {
 	// Dial returns a client of the source. It does not block.
 	Dial func(Address) (Source, error)
 	// Save writes the cluster's keys to a file before they are deleted, and returns its name.
-	Save func(ctx context.Context) (string, error)
+	Save func(ctx context.Context, keep Keep) (string, error)
+	// Kept, unless nil, lists the files of Save that this node has. It does not block.
+	Kept func() []string
 	// Forwarded returns the results of Store.Forwarded on all nodes that answer, joined.
 	Forwarded func(ctx context.Context, after kv.Revision) []kv.Revision
 	// Go runs the loops of a tenant in the background, with a context that ends when it is removed.
@@ -34,6 +36,16 @@ type Config struct {
 	Runtime        sched.Runtime
 	Log            *slog.Logger
 }
+
+// Keep says how long Config.Save keeps a file.
+type Keep int
+
+const (
+	// KeepAlways is for keys that the source seems to have lost. Only the operator deletes them.
+	KeepAlways Keep = iota
+	// KeepRecent is for keys that the source seems to have compacted. Later files replace them.
+	KeepRecent
+)
 
 // Node is the local node. All of its methods time out by themselves.
 type Node interface {

@@ -47,6 +47,10 @@ func (s *session) markUndoing(ctx context.Context, writes []*mvcc.Write, at []kv
 		if err != nil || existed == w.Tombstone {
 			return err
 		}
+		if s.link.Source == nil { // a forced promotion finishes a revision
+			w.Undoes = true
+			return nil
+		}
 		theirs, err := s.link.Range(ctx, kv.RangeRequest{
 			Range: kv.PointRange(w.Key), Revision: at[i] - 1, KeysOnly: true,
 		})

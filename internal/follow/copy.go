@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,19 +9,18 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const snapshotName = "the source's snapshot"
 
-// startOver copies the source again. Keys that the source may lack are saved first.
+// startOver copies the source again.
 func (s *session) startOver(ctx context.Context, cause error) error {
-	r, why := s.link.record, cause.Error()
 	if !errors.Is(cause, errDiverged) {
-		why = fmt.Sprintf("the source has compacted past revision %d", int64(s.position))
+		cause = fmt.Errorf("the source has compacted past revision %d", int64(s.position))
 	}
+	r, why := s.link.record, cause.Error()
 	if r.state() == kv.Promoting {
 		_, err := s.write(ctx, r.calledOff(why))
 		return cmp.Or(err, errSuperseded)
@@ -39,19 +37,12 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 		return err
 	}
 	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why)
-	if errors.Is(cause, errDiverged) || head.Cluster != r.Cluster {
-		name, err := s.cfg.Save(ctx)
-		if err != nil {
-			return fmt.Errorf("%s; save the keys before starting over: %w", why, err)
-		}
-		why += "; the earlier keys are in " + name
-	}
-	return s.copy(ctx, head, why)
+	return s.copy(ctx, head, cause)
 }
 
-// copy replaces everything here by a snapshot of the source. It deletes nothing until it has the
-// whole file. It opens the watch first, so that the source may compact meanwhile.
-func (s *session) copy(ctx context.Context, head Head, why string) error {
+// copy replaces everything here by a snapshot of the source. cause is nil unless there are keys to
+// keep. It opens the watch first, so that the source may compact meanwhile.
+func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	s.cfg.Runtime.Sleep(ctx, -s.since(s.copyAt))
 	if err := s.awaitTurn(ctx); err != nil {
 		return err
@@ -83,9 +74,12 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 	if snap.Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
 	}
-	next := s.claim(wire.ModeCopying, head)
-	next.StartedOver = why
-	if err = s.replace(ctx, next, snap, wire.ModeFollowing); err == nil {
+	if cause == nil {
+		err = s.replace(ctx, s.claim(wire.ModeCopying, head), wire.ModeFollowing, snap.parts)
+	} else {
+		err = s.switchTo(ctx, snap, head, cause)
+	}
+	if err == nil {
 		s.verified, s.inDoubt = verifiedKeys{all: true}, false
 		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
 			"took", s.since(began))
@@ -127,31 +121,9 @@ func (s *session) checkLastSize(ctx context.Context) error {
 	return err
 }
 
-// snapshot is a verified file in etcd's format.
-type snapshot struct {
-	etcdfile.Summary
-	name   string
-	file   io.ReadSeeker
-	leases []kv.Lease
-	// versionBytes counts the keys and values of all versions.
-	versionBytes int64
-}
-
-func readSnapshot(ctx context.Context, name string, file io.ReadSeeker) (_ *snapshot, err error) {
-	snap := &snapshot{name: name, file: file}
-	snap.Summary, err = etcdfile.Read(name, file, etcdfile.Sink{
-		Lease: func(l *kv.Lease) error { snap.leases = append(snap.leases, *l); return nil },
-		Version: func(v *etcdfile.Version) error {
-			snap.versionBytes += int64(len(v.Key) + len(v.Value))
-			return ctx.Err()
-		},
-	})
-	return snap, err
-}
-
 // checkSnapshot verifies a whole snapshot of the source.
 func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snapshot, error) {
-	snap, err := readSnapshot(ctx, snapshotName, file)
+	snap, err := readSnapshot(ctx, snapshotName, file, s.position)
 	if s.needs = snap.versionBytes; err == nil {
 		err = s.checkRoom(ctx, s.needs)
 	}
@@ -169,26 +141,64 @@ func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snaps
 	return snap, err
 }
 
-// replace deletes all keys by the record next, writes a snapshot, and then sets a mode.
-func (s *session) replace(ctx context.Context, next record, snap *snapshot, then wire.Mode) error {
+// switchTo replaces the keys by a snapshot. They stay until the shard has all of that, and a file
+// has them: nothing proves that the snapshot continues their history.
+func (s *session) switchTo(ctx context.Context, snap *snapshot, head Head, cause error) error {
+	count, err := s.stageSnapshot(ctx, snap)
+	if err != nil {
+		return fmt.Errorf("%s; store the new copy: %w", cause.Error(), err)
+	}
+	why, keep := cause.Error(), KeepAlways
+	switch {
+	case errors.Is(cause, errDiverged):
+	case snap.looksBumped() || head.Cluster != s.link.record.Cluster:
+		why += ", and may have been restored"
+	default:
+		keep = KeepRecent
+	}
+	name, err := s.cfg.Save(ctx, keep)
+	if err != nil {
+		return fmt.Errorf("%s; save the keys before starting over: %w", why, err)
+	}
+	next := s.claim(wire.ModeCopying, head)
+	next.StartedOver, next.Staged = why+"; the earlier keys are in "+name, count
+	return s.replaceByStaged(ctx, next)
+}
+
+// replace deletes all keys by the record next, replays a snapshot, and then sets a mode.
+func (s *session) replace(ctx context.Context, next record, then wire.Mode, all parts) error {
 	next.Generation = next.Epoch + 1
 	var err error
 	if s.link.record, s.position, err = s.setTwice(ctx, next); err != nil {
 		return err
 	}
-	s.batch, s.floor = batch{}, kv.FirstRevision
+	s.floor = kv.FirstRevision
 	s.report(taskReplay, nil)
-	if err = s.restoreUsers(ctx, &snap.Tables); err == nil {
-		grant := func(i int) error { return s.link.grant(ctx, snap.leases[i]) }
-		err = s.each(len(snap.leases), grant)
-	}
-	if err == nil {
-		err = s.restoreVersions(ctx, snap)
-	}
+	var floor kv.Revision
+	err = all(func(p *part) error {
+		floor = p.Floor
+		s.progress.copied((p.Bytes+p.Done)/2, p.Bytes)
+		return s.restore(ctx, p)
+	})
 	if err != nil {
 		return err
 	}
-	return s.finishCopy(ctx, snap.Compacted, then)
+	return s.finishCopy(ctx, floor, then)
+}
+
+// restore replays a part of a snapshot.
+func (s *session) restore(ctx context.Context, p *part) error {
+	switch {
+	case p.Users != nil:
+		return s.restoreUsers(ctx, p.Users)
+	case p.Leases != nil:
+		return s.each(len(p.Leases), func(i int) error {
+			id, ttl := p.Leases[i][0], p.Leases[i][1]
+			return s.link.grant(ctx, kv.Lease{ID: kv.LeaseID(id), Granted: ttl})
+		})
+	}
+	s.batch = *p.batch()
+	return s.flush(ctx)
 }
 
 // finishCopy compacts what the source has, and leaves the mode of copying.
@@ -196,7 +206,7 @@ func (s *session) finishCopy(ctx context.Context, floor kv.Revision, then wire.M
 	err := s.compact(ctx, floor)
 	if err == nil {
 		next := *s.link.record
-		next.Mode = then
+		next.Mode, next.Staged = then, 0
 		s.link.record, _, err = s.set(ctx, next)
 	}
 	return err
@@ -213,33 +223,6 @@ func (s *session) restoreUsers(ctx context.Context, tables *auth.Tables) error {
 	}
 	if err == nil && tables.Enabled {
 		s.cfg.Runtime.Sleep(ctx, auth.ViewTTL)
-	}
-	return err
-}
-
-func (s *session) restoreVersions(ctx context.Context, snap *snapshot) error {
-	var events []kv.Event // of one revision
-	done := 0.0
-	_, err := etcdfile.Read(snap.name, snap.file, etcdfile.Sink{
-		Version: func(v *etcdfile.Version) (err error) {
-			done++
-			if len(events) > 0 && events[0].KV.ModRevision != v.ModRevision {
-				err = s.addResponse(ctx, &kv.WatchResponse{Events: events})
-				events = events[:0]
-				share := (1 + done/float64(snap.Versions)) / 2
-				s.progress.copied(int64(share*float64(snap.Bytes)), snap.Bytes)
-			}
-			e := kv.Event{KV: v.KeyValue, Deleted: v.Deleted}
-			e.KV.Key, e.KV.Value = bytes.Clone(v.Key), bytes.Clone(v.Value)
-			events = append(events, e)
-			return err
-		},
-	})
-	if err == nil {
-		err = s.addResponse(ctx, &kv.WatchResponse{Events: events, Revision: snap.Revision})
-	}
-	if err == nil {
-		err = s.flush(ctx)
 	}
 	return err
 }

@@ -30,6 +30,7 @@
 //     recorded as called off, so a late request can't lift a later one.
 //  5. A write that the fence refuses had no effect. It is held, and repeated on the side that
 //     takes writes next.
+//  6. After the first copy, the shard has whole keys, or the staged parts that make them whole.
 //
-// Source: decision 46 (docs/decisions).
+// Source: decisions 46 and 56 (docs/decisions).
 package follow

@@ -17,7 +17,7 @@ import (
 func (s *Store) Fill(
 	ctx context.Context, name string, file io.ReadSeeker,
 ) (etcdfile.Summary, error) {
-	snap, err := readSnapshot(ctx, name, file)
+	snap, err := readSnapshot(ctx, name, file, 0)
 	if err == nil {
 		err = s.checkRoom(ctx, snap.versionBytes)
 	}
@@ -34,7 +34,7 @@ func (s *Store) Fill(
 	defer s.progress.copied(0, 0)
 	filling := session{driver: &driver{Store: s}, link: link{store: s}, anywhere: true}
 	next := record{Mode: wire.ModeCopying, Epoch: r.Epoch, Session: s.cfg.Runtime.Random()}
-	return snap.Summary, filling.replace(ctx, next, snap, wire.ModePrimary)
+	return snap.Summary, filling.replace(ctx, next, wire.ModePrimary, snap.parts)
 }
 
 // BeginCopy implements hosting.Copier.

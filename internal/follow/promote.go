@@ -54,7 +54,7 @@ type Loss struct {
 // goes on without the caller. Promote may be repeated. It returns kv.ErrInvalid with the reason
 // if the cluster can't be promoted, or the promotion was called off.
 func (s *Store) Promote(ctx context.Context, req Request) (result Result, err error) {
-	r, err := s.read(ctx)
+	r, err := s.readWhole(ctx)
 	if err == nil {
 		err = s.checkRequest(r, req)
 	}
@@ -243,7 +243,7 @@ func (s *session) getRest(ctx context.Context) error {
 // cluster a primary.
 func (d *driver) force(ctx context.Context, r *record) error {
 	next := *r
-	position, err := d.push(ctx, r)
+	position, err := d.pushWhole(ctx, r)
 	if err != nil {
 		return err
 	}

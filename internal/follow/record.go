@@ -30,6 +30,8 @@ type record struct {
 	// Generation is the epoch at which the history last broke off, by a copy or a forced promotion.
 	Generation  uint64 `json:"generation,omitempty"`
 	StartedOver string `json:"started_over,omitempty"`
+	// Staged is the number of parts of the snapshot that is being replayed, if the shard has them.
+	Staged int `json:"staged,omitempty"`
 	// Overtaken means that another follower has fenced the source, whose keys may then be stale.
 	Overtaken bool `json:"overtaken,omitempty"`
 
@@ -165,13 +167,18 @@ func (s *Store) write(ctx context.Context, next record) (*record, error) {
 
 // push passes a record's mode to the shard that assigns revisions, and returns its revision.
 func (s *Store) push(ctx context.Context, r *record) (kv.Revision, error) {
+	resp, err := s.pushState(ctx, r)
+	return resp.Revision, err
+}
+
+func (s *Store) pushState(ctx context.Context, r *record) (wire.Followed, error) {
 	resp, err := s.persist(ctx, wire.Follow{
 		Op: wire.FollowPush, ModeState: wire.ModeState{Mode: r.Mode, Epoch: r.Epoch},
 	})
 	if err == nil && resp.Epoch != r.Epoch {
 		err = errSuperseded
 	}
-	return resp.Revision, err
+	return resp, err
 }
 
 // set is write and push.

@@ -60,25 +60,34 @@ func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
 
 // addRevision adds all events of one revision, and replays the batch when it is full.
 func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
-	b, rev, writes := &s.batch, events[0].KV.ModRevision, writesOf(events)
+	rev, writes := events[0].KV.ModRevision, writesOf(events)
+	if s.link.record.Mode == wire.ModeFollowing && len(firstPart(writes)) < len(writes) {
+		return s.replayLarge(ctx, rev, writes)
+	}
+	return s.batch.add(rev, writes, func() error { return s.flush(ctx) })
+}
+
+// add adds the writes of one revision. It calls flush, which empties b, whenever b is full.
+func (b *batch) add(rev kv.Revision, writes []mvcc.Write, flush func() error) error {
 	for offset := 0; offset < len(writes); {
-		part := firstPart(writes[offset:])
-		if mvcc.EffectBytes(part) > batchBytes {
-			if err := s.flush(ctx); err != nil {
+		first := firstPart(writes[offset:])
+		if mvcc.EffectBytes(first) > batchBytes && b.writes > 0 {
+			if err := flush(); err != nil {
 				return err
 			}
 		}
-		b.changes, b.writes = replica.AppendChange(b.changes, rev, offset, part), b.writes+len(part)
-		for i := range part {
-			if part[i].Lease != 0 {
-				b.leases = append(b.leases, part[i].Lease)
+		b.changes = replica.AppendChange(b.changes, rev, offset, first)
+		b.writes += len(first)
+		for i := range first {
+			if first[i].Lease != 0 {
+				b.leases = append(b.leases, first[i].Lease)
 			}
 		}
-		if offset += len(part); offset == len(writes) {
+		if offset += len(first); offset == len(writes) {
 			b.through = rev
 		}
 		if offset < len(writes) || len(b.changes) >= batchBytes || b.writes >= batchWrites {
-			if err := s.flush(ctx); err != nil {
+			if err := flush(); err != nil {
 				return err
 			}
 		}
@@ -145,6 +154,8 @@ func (s *session) send(ctx context.Context, b *batch) error {
 		return s.resolve(ctx, b, err)
 	case err != nil:
 		return err
+	case resp.Epoch > r.Epoch && b.through == 0: // the new epoch may have dropped the other parts
+		return errSuperseded
 	case resp.Epoch > r.Epoch && s.rejoin(ctx, r) == nil: // a tenant gets a mode without a push
 		return s.send(ctx, b)
 	case resp.Epoch != r.Epoch || resp.Revision != through:

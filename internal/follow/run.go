@@ -122,6 +122,8 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 		}
 	case r.Mode == wire.ModePrimary && r.Forced:
 		err = d.fenceReturned(ctx, r)
+	case r.Staged > 0:
+		err = d.finishStaged(ctx, r)
 	case r.Forced:
 		err = d.force(ctx, r)
 	case d.isOverdue(r):

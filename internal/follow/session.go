@@ -49,7 +49,7 @@ func (d *driver) runSession(ctx context.Context, r *record) error {
 	case err != nil:
 		return err
 	case r.Mode == wire.ModeCopying:
-		if err := s.copy(ctx, head, r.StartedOver); err != nil {
+		if err := s.copy(ctx, head, nil); err != nil {
 			return err
 		}
 	default:

@@ -135,6 +135,9 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	}
 	st.CopiedBytes, st.TotalBytes = p.status.CopiedBytes, p.status.TotalBytes
 	st.State, st.Source, st.StartedOver = r.state(), r.Source, r.StartedOver
+	if s.cfg.Kept != nil {
+		st.Kept = s.cfg.Kept()
+	}
 	if st.Problem = cmp.Or(p.problems[:]...); r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
 	}

@@ -32,6 +32,8 @@ type FollowStatus struct {
 	TotalBytes  int64 `json:"total_bytes,omitempty"`
 	// StartedOver says why the source was last copied again.
 	StartedOver string `json:"started_over,omitempty"`
+	// Kept names the files that have the keys from before it started over, with their nodes.
+	Kept []string `json:"kept,omitempty"`
 	// Problem says why it does not advance.
 	Problem string `json:"problem,omitempty"`
 }

@@ -19,10 +19,10 @@ func (n *Node) Mode() (wire.Mode, uint64) {
 
 // Follow reads or sets the cluster's mode, or replays changes of another cluster.
 func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, error) {
-	if err := s.space.checkRoom(); err != nil && len(req.Changes) > 0 {
+	if err := s.space.checkRoom(); err != nil && req.Stores() {
 		return wire.Followed{}, err
 	}
-	for _, f := range replica.FeaturesOf(req.Changes) {
+	for _, f := range replica.FeaturesOf(&req) {
 		if err := s.Use(ctx, f); err != nil {
 			return wire.Followed{}, err
 		}

@@ -1,21 +1,15 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
@@ -59,10 +53,11 @@ type hostCalls interface {
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {
 	ctx, cancel := context.WithCancel(context.Background())
 	copies := make(chan struct{}, copiesMax)
+	kept := &keptFiles{dir: snapshotDir(&c.Node), node: c.Node.Name}
 	tenants := &tenantStores{
 		TenantAdmin: s.node, node: s.node, ctx: ctx,
 		configure: func(t follow.Node, id kv.ShardID) follow.Config {
-			return s.followConfig(c, t, id, copies)
+			return s.followConfig(c, t, id, copies, kept)
 		},
 	}
 	store := tenants.of(s.node, kv.DefaultTenant).Store
@@ -72,6 +67,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 	s.node.OnStatus(store.CompleteStatus)
 	var running sync.WaitGroup
 	running.Go(tenants.run)
+	running.Go(func() { kept.run(ctx) })
 	running.Go(func() {
 		if err := store.Run(ctx); err != nil {
 			select {
@@ -93,13 +89,12 @@ const copiesMax = 2
 // followConfig returns the configuration of a tenant's Store. The default tenant has its source in
 // the node's settings, and the others in their records.
 func (s *Server) followConfig(
-	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{},
+	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{}, kept *keptFiles,
 ) follow.Config {
 	cfg := follow.Config{
 		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
 		Runtime: sched.RealTime{}, Log: c.Node.Logger, Endpoints: c.Source.Endpoints,
 	}
-	file := "before-start-over"
 	optionsOf := func(to follow.Address) (etcdclient.Options, error) {
 		source := c.Source
 		source.Endpoints = to.Endpoints
@@ -107,7 +102,7 @@ func (s *Server) followConfig(
 	}
 	if named, ok := t.(*node.Tenant); ok {
 		cfg.Log, cfg.Copies, cfg.Endpoints = cfg.Log.With("tenant", named.Name()), copies, nil
-		file, optionsOf = fmt.Sprintf("%s-shard-%d", file, uint64(id)), etcdclient.OptionsOf
+		optionsOf = etcdclient.OptionsOf
 	}
 	cfg.Dial = func(to follow.Address) (follow.Source, error) {
 		source, err := optionsOf(to)
@@ -120,10 +115,10 @@ func (s *Server) followConfig(
 	cfg.Forwarded = func(ctx context.Context, after kv.Revision) []kv.Revision {
 		return s.askForwarded(ctx, id, after)
 	}
-	cfg.Save = func(ctx context.Context) (string, error) {
-		path, err := saveSnapshot(ctx, t, cmp.Or(snapshotDir(&c.Node), os.TempDir()), file)
-		return path + " on " + c.Node.Name, err
+	cfg.Save = func(ctx context.Context, keep follow.Keep) (string, error) {
+		return kept.save(ctx, t, id, keep)
 	}
+	cfg.Kept = func() []string { return kept.of(id) }
 	return cfg
 }
 
@@ -153,23 +148,4 @@ func (s *Server) askForwarded(
 		}
 	}
 	return all
-}
-
-// saveSnapshot writes a tenant's keys to a file in dir, for miruvor restore or etcd.
-func saveSnapshot(ctx context.Context, t kv.Tenant, dir, name string) (path string, _ error) {
-	tables, err := auth.ReadTables(ctx, t)
-	if err != nil {
-		return "", err
-	}
-	part := filepath.Join(dir, name+".part")
-	file, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return "", err
-	}
-	sum, err := etcdfile.Write(ctx, t, tables, file, etcdfile.Options{Temp: dir})
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(part))
-	}
-	path = filepath.Join(dir, fmt.Sprintf("%s-%d.db", name, int64(sum.Revision)))
-	return path, os.Rename(part, path)
 }

@@ -162,8 +162,14 @@ func TestSourceCompactsPast(t *testing.T) {
 	must(kv.Delete(t.Context(), a, kv.DeleteRequest{Range: kv.PointRange([]byte("deleted"))}))
 	floor := a.put("x", "y")
 	must(a.Compact(t.Context(), floor))
-	b.start().awaitStartOver("compacted")
+	b.start().awaitStartOver("-3.compacted.db")
 	b.requireEqual(a, floor)
+	b.stop()
+	must(a.Compact(t.Context(), must(a.BumpRevision(t.Context(), 1000))))
+	b.start().awaitStartOver("may have been restored")
+	if kept := must(b.server.Status(t.Context())).Follow.Kept; len(kept) != 2 {
+		t.Errorf("it keeps %q", kept)
+	}
 }
 
 // TestSourceIsRestored takes the follower back to lower revisions, and below its compaction.

@@ -43,6 +43,8 @@ type cluster struct {
 	saves int
 	// started, unless it is nil, is called with each new process.
 	started func(*process)
+	// followed, unless it is nil, is called with each answer to a wire.Follow.
+	followed func(*wire.Follow, *wire.Followed)
 }
 
 // found starts a new cluster.
@@ -94,7 +96,7 @@ func (c *cluster) start(n *sim.Node) {
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
 		Log:  slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
 		Dial: func(follow.Address) (follow.Source, error) { return &source{w: w, from: c}, nil },
-		Save: func(context.Context) (string, error) {
+		Save: func(context.Context, follow.Keep) (string, error) {
 			c.saves++
 			return "a file", nil
 		},

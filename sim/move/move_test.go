@@ -24,11 +24,15 @@ func run(t *testing.T, simulation func(uint64) Result, seed uint64) Result {
 }
 
 func TestSeeds(t *testing.T) {
-	wanted := []string{"etcd", "tenant", "keys saved", "switch back", "split"}
+	wanted := []string{"etcd", "tenant", "switch back", "split"}
 	for _, p := range slices.Concat(setbacks, promotions) {
 		wanted = append(wanted, p.name)
 	}
 	runSeeds(t, Run, wanted...)
+}
+
+func TestWholeCopy(t *testing.T) {
+	runSeeds(t, RunWholeCopy, "amid a copy", "amid a revision", "old keys", "new keys")
 }
 
 func TestHosting(t *testing.T) {

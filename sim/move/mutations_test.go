@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -61,6 +62,10 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"s.leases[id]; !known && !BUG {", "the end of all leases",
 	},
 	{
+		"whole-revision-is-not-finished", "follow/stage.go", "|| !pushed.Partial {",
+		"|| !pushed.Partial || BUG {", "not whole",
+	},
+	{
 		"hosting-no-fence", "core/replica/fence.go", "from.MapVersion != 0 &&",
 		"!BUG && from.MapVersion != 0 &&", lost,
 	},
@@ -98,6 +103,9 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"return isNewborn ||", "if BUG { return false }\nreturn isNewborn ||", "an empty store",
 	},
 }
+
+// hunters has the test for each first word of a bug's name, unless that is TestSeeds.
+var hunters = map[string]string{"hosting": "Hosting", "whole": "WholeCopy"}
 
 // huntFrom has the first seeds for bugs that few seeds find.
 var huntFrom = map[string]int{
@@ -137,10 +145,8 @@ func TestMutationsAreFound(t *testing.T) {
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			test := "Seeds"
-			if strings.HasPrefix(m.name, "hosting") {
-				test = "Hosting"
-			}
+			kind, _, _ := strings.Cut(m.name, "-")
+			test := cmp.Or(hunters[kind], "Seeds")
 			hunt := exec.CommandContext(t.Context(), binary, "-test.run="+test, "-seeds=800",
 				fmt.Sprint("-first=", max(1, huntFrom[m.name])), "-until="+m.want)
 			hunt.Env = append(os.Environ(), mutationVariable+"="+m.name)

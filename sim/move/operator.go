@@ -194,8 +194,8 @@ func (w *world) restore(c *cluster) {
 	w.beginLoad(past)
 	w.load.beginWitness(kv.Revision(w.load.witness.At()))
 	w.awaitStartOver(c)
-	if c.saves > saves {
-		w.reach("keys saved")
+	if c.saves == saves {
+		w.failf("%s has replaced its keys, and not saved them", c.name)
 	}
 }
 

@@ -105,6 +105,9 @@ func (p *process) Follow(_ context.Context, req wire.Follow) (wire.Followed, err
 	if f := r.Followed; f != nil && p.tenant.IsTenant() {
 		p.hear(worker.TenantMode{Mode: f.Mode, Epoch: f.Epoch, Leader: p.heard.Leader})
 	}
+	if r.Followed != nil && p.cluster.followed != nil {
+		p.cluster.followed(&req, r.Followed)
+	}
 	return orZero(r.Followed), r.Err
 }
 

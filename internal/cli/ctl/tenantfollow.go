@@ -67,7 +67,10 @@ func followFields(f *kv.FollowStatus) (fields []term.Field) {
 		return nil
 	}
 	for _, field := range [][2]string{
-		{"source", overview.SourceText(f)}, {"started over", f.StartedOver}, {"problem", f.Problem},
+		{"source", overview.SourceText(f)},
+		{"started over", f.StartedOver},
+		{"problem", f.Problem},
+		{"earlier keys", strings.Join(f.Kept, ", ")},
 	} {
 		if field[1] != "" {
 			fields = append(fields, term.Field{field[0], term.Printable([]byte(field[1]))})

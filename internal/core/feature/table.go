@@ -50,6 +50,7 @@ const (
 	TenantRoles
 	LostTenants
 	Catalog
+	StagedCopies
 
 	count
 )
@@ -151,6 +152,10 @@ var table = [count]row{
 	Catalog: {
 		name: "the catalog of tenants", level: Level040, needs: Members,
 		refusal: "a tenant can be changed, restored or deleted", barsDowngrade: true, format: 5,
+	},
+	StagedCopies: {
+		name: "staged copies of a source", level: Level040, needs: Members,
+		refusal: "a follower can start over", barsDowngrade: true, format: 5,
 	},
 	LostTenants: {
 		name: "lost tenants", level: Level040, needs: Members, barsDowngrade: true, format: 5,

@@ -15,6 +15,7 @@
 //	02 shard:BE32 'c'                       the compaction floor
 //	02 shard:BE32 'p' node:BE64 seq:BE64    a transaction over shards that locks keys
 //	02 shard:BE32 't' node:BE64 seq:BE64    the outcome of one
+//	02 shard:BE32 'b' part:BE64             a part that a follower has staged
 //	02 0:BE32 'o'                           the oracle's high-water mark
 //	02 0:BE32 'r' node:BE64                 a member of the cluster, or a former one
 //	02 0:BE32 'm' shard:BE32                the shard map

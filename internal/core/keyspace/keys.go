@@ -36,6 +36,7 @@ const (
 	KindInherited  Kind = 'h'
 	KindTaken      Kind = 'k'
 	KindMode       Kind = 'f'
+	KindStaged     Kind = 'b'
 	KindOracle     Kind = 'o'
 	KindRegistry   Kind = 'r'
 	KindMap        Kind = 'm'

@@ -90,6 +90,8 @@ func (f *following) submit(now wire.Instant, from Origin, req *wire.Follow, out 
 		f.refuse(from, out)
 	case !f.canServe():
 		f.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+	case req.Op == wire.FollowGetStaged:
+		f.getStaged(now, from, req, out)
 	case !f.accepts(req):
 		f.reads.confirm(now, from, f.response(req), out)
 	case len(f.waiting) >= followWaitsMax:
@@ -114,6 +116,8 @@ func (f *following) accepts(req *wire.Follow) bool {
 		return f.cfg.Shard.IsSystem() && req.Epoch == f.mode.Epoch+1
 	case wire.FollowPush:
 		return !f.cfg.Shard.IsSystem() && req.Epoch > f.mode.Epoch
+	case wire.FollowStage:
+		return req.Epoch == f.mode.Epoch
 	case wire.FollowReplay:
 		return hasKeys && f.mode.Mode.Replays() && req.Epoch == f.mode.Epoch &&
 			req.After == f.state.applied.Revision
@@ -131,7 +135,7 @@ func (f *following) evaluate(req wire.Follow) (_ wire.Follow, err error) {
 	case req.Mode != wire.ModePrimary && f.hasTenants():
 		err = kv.Invalid("a cluster with tenants neither follows nor is fenced as a whole; move " +
 			"each tenant by itself, with miruvor tenant create --follow")
-	case req.Mode.Replays() && !f.hasOneShard():
+	case (req.Mode.Replays() || req.Op == wire.FollowStage) && !f.hasOneShard():
 		err = kv.Invalid("only a cluster that never had several shards can follow; start it " +
 			"with empty data directories and one shard")
 	}
@@ -157,7 +161,9 @@ func (f *following) response(to *wire.Follow) *wire.Response {
 		mode.Data = nil
 	}
 	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
-		Followed: &wire.Followed{ModeState: mode, Revision: f.state.applied.Revision},
+		Followed: &wire.Followed{
+			ModeState: mode, Revision: f.state.applied.Revision, Partial: f.mode.partial,
+		},
 	}}
 }
 
@@ -180,6 +186,8 @@ func (f *following) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	case err != nil || !f.accepts(&req):
 	case req.Op == wire.FollowReplay:
 		err = f.replay(b, &req)
+	case req.Op == wire.FollowStage:
+		err = b.Set(f.stagedKey(req.Part), req.Data)
 	default:
 		err = f.setMode(b, e, req.ModeState)
 	}
@@ -198,7 +206,7 @@ func (f *following) setMode(b engine.Batch, e *raftpb.Entry, next wire.ModeState
 	}
 	f.stale = f.stale || f.mode.Mode == wire.ModeCopying
 	f.mode.ModeState = next
-	return errors.Join(err, f.putMode(b))
+	return errors.Join(err, f.dropStaged(b), f.putMode(b))
 }
 
 // empty deletes all keys with their history, and returns to the first revision.
@@ -282,7 +290,11 @@ func (r *recordReader) mode() wire.ModeState {
 func appendFollow(seq uint64, q *wire.Follow) []byte {
 	buf := append(binary.AppendUvarint([]byte{kindFollow}, seq), byte(q.Op))
 	buf = binary.AppendUvarint(appendMode(buf, &q.ModeState), uint64(q.After))
-	return append(binary.AppendUvarint(buf, uint64(q.Through)), q.Changes...)
+	buf = binary.AppendUvarint(buf, uint64(q.Through))
+	if q.Op == wire.FollowStage {
+		return binary.AppendUvarint(buf, q.Part)
+	}
+	return append(buf, q.Changes...)
 }
 
 // decodeFollow decodes the body of an entry from appendFollow. Changes aliases it.
@@ -290,6 +302,9 @@ func decodeFollow(body []byte) (seq uint64, q wire.Follow, err error) {
 	in := recordReader{rest: body}
 	seq, q.Op, q.ModeState = in.number(), wire.FollowOp(in.number()), in.mode()
 	q.After, q.Through = kv.Revision(in.number()), kv.Revision(in.number())
+	if q.Op == wire.FollowStage {
+		q.Part = in.number()
+	}
 	q.Changes, in.rest = in.rest, nil
 	if err = in.end("follow"); err == nil && q.Mode > wire.ModeFollowing {
 		err = fmt.Errorf("%w: log entry: mode %d", kv.ErrCorrupt, q.Mode)

@@ -41,10 +41,13 @@ func EditChanges(
 	return edited, nil
 }
 
-// FeaturesOf returns the features with a format that changes from AppendChange need. Malformed
-// changes are left for the leader to refuse.
-func FeaturesOf(changes []byte) (needed []feature.Feature) {
-	effects, _ := decodeEffects(changes)
+// FeaturesOf returns the features with a format that a request needs. Malformed changes are left
+// for the leader to refuse.
+func FeaturesOf(req *wire.Follow) (needed []feature.Feature) {
+	if req.Op == wire.FollowStage {
+		return []feature.Feature{feature.StagedCopies}
+	}
+	effects, _ := decodeEffects(req.Changes)
 	for _, e := range effects {
 		for i := range e.writes {
 			if e.writes[i].Undoes {
@@ -125,5 +128,5 @@ func (f *following) replay(b engine.Batch, req *wire.Follow) error {
 	if f.mode.partial == wasPartial {
 		return nil
 	}
-	return f.putMode(b)
+	return errors.Join(f.dropStaged(b), f.putMode(b))
 }

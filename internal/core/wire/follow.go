@@ -55,6 +55,11 @@ const (
 	FollowAwait
 	// FollowAwaitEpoch waits until the nearest replica has applied Epoch.
 	FollowAwaitEpoch
+	// FollowStage stores Data beside the keys, under the number Part, if the shard is at Epoch. The
+	// next epoch drops all parts, unless it is one of copying or a revision is half replayed.
+	FollowStage
+	// FollowGetStaged returns a Part as Data, which is empty if there is none.
+	FollowGetStaged
 )
 
 // Follow is a request about the cluster's mode, or with changes of another cluster.
@@ -65,15 +70,21 @@ type Follow struct {
 	// Changes are encoded by replica.AppendChange. One above Through is a part of its revision,
 	// and stays invisible until a later request completes that.
 	Changes []byte
+	Part    uint64
 }
+
+// Stores reports whether the request has keys for the shard to store.
+func (q *Follow) Stores() bool { return len(q.Changes) > 0 || q.Op == FollowStage }
 
 // Followed answers Follow with the shard's state after the request.
 type Followed struct {
 	ModeState
 	Revision kv.Revision
+	// Partial means that the shard has a part of the next revision.
+	Partial bool
 }
 
-// Followed is encoded as a Follow, with its revision in Through.
+// Followed is encoded as a Follow, with its revision in Through, and Part 1 if it is partial.
 const (
 	followOp      = 1<<2 | kindUint
 	followMode    = 2<<2 | kindUint
@@ -82,6 +93,7 @@ const (
 	followAfter   = 5<<2 | kindUint
 	followThrough = 6<<2 | kindUint
 	followChanges = 7<<2 | kindBytes
+	followPart    = 8<<2 | kindUint
 )
 
 func appendFollow(buf []byte, q *Follow) []byte {
@@ -92,6 +104,7 @@ func appendFollow(buf []byte, q *Follow) []byte {
 	buf = appendUint(buf, followAfter, uint64(q.After))
 	buf = appendUint(buf, followThrough, uint64(q.Through))
 	buf = appendBytes(buf, followChanges, q.Changes)
+	buf = appendUint(buf, followPart, q.Part)
 	return appendEnd(buf)
 }
 
@@ -100,7 +113,7 @@ func (r *reader) follow() *Follow {
 	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
 		switch tag {
 		case followOp:
-			out.Op = FollowOp(r.uintMax(uint64(FollowAwaitEpoch)))
+			out.Op = FollowOp(r.uintMax(uint64(FollowGetStaged)))
 		case followMode:
 			out.Mode = Mode(r.uintMax(uint64(ModeFollowing)))
 		case followEpoch:
@@ -113,6 +126,8 @@ func (r *reader) follow() *Follow {
 			out.Through = kv.Revision(r.uint())
 		case followChanges:
 			out.Changes = r.bytes()
+		case followPart:
+			out.Part = r.uint()
 		default:
 			r.skip(tag)
 		}
@@ -121,10 +136,14 @@ func (r *reader) follow() *Follow {
 }
 
 func appendFollowed(buf []byte, p *Followed) []byte {
-	return appendFollow(buf, &Follow{ModeState: p.ModeState, Through: p.Revision})
+	q := Follow{ModeState: p.ModeState, Through: p.Revision}
+	if p.Partial {
+		q.Part = 1
+	}
+	return appendFollow(buf, &q)
 }
 
 func (r *reader) followed() *Followed {
 	q := r.follow()
-	return &Followed{ModeState: q.ModeState, Revision: q.Through}
+	return &Followed{ModeState: q.ModeState, Revision: q.Through, Partial: q.Part > 0}
 }

@@ -141,7 +141,7 @@ func (g *generator) scalar(v reflect.Value) {
 		v.SetUint(1 + g.Uint64N(uint64(OutcomeCommitted)))
 		return
 	case FollowOp:
-		v.SetUint(1 + g.Uint64N(uint64(FollowAwaitEpoch)))
+		v.SetUint(1 + g.Uint64N(uint64(FollowGetStaged)))
 		return
 	case Mode:
 		v.SetUint(1 + g.Uint64N(uint64(ModeFollowing)))

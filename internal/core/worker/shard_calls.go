@@ -58,7 +58,8 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	}
 	if req.Follow != nil {
 		// A replay is too large to repeat just because it is slow.
-		p.Once, p.AnyReplica = len(req.Follow.Changes) > 0, req.Follow.Op == wire.FollowAwaitEpoch
+		p.Once = req.Follow.Stores() || req.Follow.Op == wire.FollowGetStaged
+		p.AnyReplica = req.Follow.Op == wire.FollowAwaitEpoch
 	}
 	return p
 }

@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ func MergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
 	m.SourceRevision = max(a.SourceRevision, b.SourceRevision)
 	m.CopiedBytes, m.TotalBytes = max(a.CopiedBytes, b.CopiedBytes), max(a.TotalBytes, b.TotalBytes)
 	m.LagSeconds, m.Problem = max(a.LagSeconds, b.LagSeconds), cmp.Or(a.Problem, b.Problem)
+	m.Kept = slices.Concat(a.Kept, b.Kept)
 	return &m
 }
 
@@ -47,10 +49,14 @@ func (t *View) FollowText() string {
 	if f == nil || len(f.Source) == 0 {
 		return ""
 	}
+	lines := []string{SourceText(f)}
 	if f.StartedOver != "" {
-		return SourceText(f) + "\nstarted over: " + f.StartedOver + "\n"
+		lines = append(lines, "started over: "+f.StartedOver)
 	}
-	return SourceText(f) + "\n"
+	for _, file := range f.Kept {
+		lines = append(lines, "earlier keys: "+file)
+	}
+	return strings.Join(lines, "\n") + "\n"
 }
 
 // SourceText returns a source with its progress or lag, or "" if there is none.

@@ -108,6 +108,8 @@ func (s *checkedShard) take(kind keyspace.Kind, suffix, value []byte) (err error
 	case keyspace.KindMode:
 		s.hasMode = true
 		s.copying, err = replica.IsCopying(value)
+	case keyspace.KindStaged:
+		return nil
 	case keyspace.KindGivenUp:
 		s.givenUp = true
 	case keyspace.KindTaken:

@@ -39,5 +39,6 @@ export function following(follow) {
       element('progress', { 'aria-label': 'Copied', max: total, value: total && copied }),
     follow.problem && notice('warn', follow.problem),
     follow.started_over && note(`It last started over because: ${follow.started_over}`),
+    follow.kept && note(`Earlier keys are in ${follow.kept.join(', ')}.`),
   )
 }

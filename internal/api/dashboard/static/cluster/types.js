@@ -92,6 +92,7 @@
  * @property {number} [copied_bytes]
  * @property {number} [total_bytes]
  * @property {string} [started_over]
+ * @property {string[]} [kept]
  * @property {string} [problem]
  */
 
