@@ -131,7 +131,8 @@ func (m *Map) AddTenant(
 	}
 	c, wanted := newChoice(&next, r), m.replicas(r)
 	c.directories = directories
-	wanted = min(wanted, len(c.candidates(&s)))
+	// Lost nodes can't be removed while a tenant has no leader, so its next shard must not wait.
+	wanted = min(wanted, len(slices.DeleteFunc(c.candidates(&s), r.cannotReturn)))
 	for range wanted {
 		c.addCopy(&s, 0)
 	}

@@ -138,3 +138,17 @@ func TestFoundersHaveKnownDirectories(t *testing.T) {
 		t.Errorf("without that of node 2: %v, %v", next.Tenants, err)
 	}
 }
+
+func TestNewTenantDoesNotWaitForLostNodes(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.down[2], w.down[3] = true, true
+	answers := w.reports()
+	if _, err := w.m.AddTenant("t", 0, NewReports(answers), nil); !errors.Is(err, kv.ErrNotReady) {
+		t.Errorf("while they may return: %v", err)
+	}
+	answers[0].Status.Nodes = []kv.NodeStatus{{ID: 2}, {ID: 3}}
+	answers[0].Status.Nodes[0].DeclaredLost, answers[0].Status.Nodes[1].DeclaredLost = true, true
+	if _, err := w.m.AddTenant("t", 0, NewReports(answers), nil); err != nil {
+		t.Errorf("after a recovery: %v", err)
+	}
+}
