@@ -78,20 +78,28 @@ func (all jobs) atOnce(ctx context.Context, p phase) error {
 	return context.Cause(ctx)
 }
 
-// begin writes or takes over the marks. The first job's stands for the whole import. Without it,
-// the others are left from a finished or abandoned one, and give no right to replace keys.
+// checkRest refuses the targets of all jobs but the first. The first job's mark stands for the
+// whole import. Without it, the others are left from a finished or abandoned one, and give no right
+// to replace keys: ifStale then runs first.
+func (all jobs) checkRest(ctx context.Context, ifStale phase) error {
+	rest := all[1:]
+	if len(rest) == 0 {
+		return nil
+	}
+	found, err := all[0].target.load(ctx)
+	if err == nil && !found {
+		err = rest.inTurn(ctx, ifStale)
+	}
+	if err != nil {
+		return err
+	}
+	return rest.inTurn(ctx, (*job).check)
+}
+
+// begin writes or takes over the marks. A refusal leaves none.
 func (all jobs) begin(ctx context.Context) error {
-	if rest := all[1:]; len(rest) > 0 {
-		found, err := all[0].target.load(ctx)
-		if err == nil && !found {
-			err = rest.inTurn(ctx, (*job).dropMark)
-		}
-		if err == nil { // a refusal should leave no mark
-			err = rest.inTurn(ctx, (*job).check)
-		}
-		if err != nil {
-			return err
-		}
+	if err := all.checkRest(ctx, (*job).dropMark); err != nil {
+		return err
 	}
 	return all.inTurn(ctx, (*job).begin)
 }

@@ -29,10 +29,19 @@ type Difference struct {
 // those of visit.
 func Preview(ctx context.Context, o Options, visit func(Difference) error) error {
 	all, err := newJobs(ctx, &o)
+	if err == nil {
+		err = all.checkRest(ctx, (*job).ignoreMark)
+	}
 	if err != nil {
 		return err
 	}
 	return all.inTurn(ctx, func(j *job, ctx context.Context) error { return j.preview(ctx, visit) })
+}
+
+// ignoreMark is dropMark without a write.
+func (j *job) ignoreMark(context.Context) error {
+	j.target.ignoresMark = true
+	return nil
 }
 
 func (j *job) preview(ctx context.Context, visit func(Difference) error) error {

@@ -31,6 +31,8 @@ type target struct {
 	reached kv.Revision
 	// lease is the lease with which the mark is written; only create sets one.
 	lease kv.LeaseID
+	// ignoresMark makes load find none.
+	ignoresMark bool
 }
 
 func newTarget(o *Options, of *part, p *retrier) *target {
@@ -51,7 +53,7 @@ func (t *target) load(ctx context.Context) (found bool, err error) {
 		resp, err = t.store.Range(ctx, kv.RangeRequest{Range: kv.PointRange(t.markKey)})
 		return err
 	})
-	if err != nil || len(resp.KVs) == 0 {
+	if err != nil || len(resp.KVs) == 0 || t.ignoresMark {
 		t.markRevision, t.mark = 0, mark{}
 		return false, err
 	}
