@@ -103,7 +103,7 @@ var unlogged = []string{
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",
 	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
 	"RequireOutsider", // scrapes of metrics
-	"Account", "KnownAccount", "WithShare",
+	"Account", "KnownAccount", "WithShare", "Hosting",
 }
 
 // TestUsersAreLogged: changes of users and roles are logged, but no passwords.

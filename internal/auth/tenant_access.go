@@ -24,6 +24,9 @@ type Host interface {
 // Shards returns the tenants' shards, without any check of callers. It is nil without a Host.
 func (k *Keeper) Shards() kv.TenantAdmin { return k.host }
 
+// Hosting returns the manager of the tenants, which checks no permissions.
+func (k *Keeper) Hosting() *hosting.Manager { return k.tenants }
+
 // HasTenants reports whether this node knows of a tenant. k may be nil.
 func (k *Keeper) HasTenants() bool {
 	if k == nil {

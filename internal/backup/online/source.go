@@ -74,11 +74,9 @@ func (s *Service) checkFormer(ctx context.Context, src *Source, asked bool) erro
 	if src.former = saved.ID; asked || old.Shard == 0 || old.Former == saved.ID {
 		return nil
 	}
-	if store, err := s.cfg.Node.Tenant(ctx, old.Shard); err == nil {
-		first, err := store.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
-		if err == nil && len(first.KVs) == 0 {
-			return nil
-		}
+	first, err := s.cfg.Users.Hosting().FirstKey(ctx, old.Shard)
+	if err == nil && len(first.KVs) == 0 {
+		return nil
 	}
 	return kv.Invalid("%s has the keys of an earlier tenant %q, which was deleted; if they are "+
 		"to replace those of this one, give --from-tenant %[2]q", sourceName, old.Name)
