@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -103,6 +104,8 @@ type Tables struct {
 	// Tenants are those of the catalog. In the record, they and Dropped are a tenancy.Listing.
 	Tenants []Tenant     `json:"tenants,omitempty"`
 	Dropped []kv.ShardID `json:"dropped,omitempty"`
+	// Retired is set only in a history file, for the tenants that were removed during it.
+	Retired placement.Retired `json:"retired,omitempty"`
 	// TokenKey signs tokens. Enabling authentication creates a new one. Without one, as
 	// after a restore, no token is valid, and the next sign-in creates a key.
 	TokenKey []byte `json:"token_key,omitempty"`

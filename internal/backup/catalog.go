@@ -26,6 +26,11 @@ type catalogEntry struct {
 	QuotaBytes int64 `json:"quota_bytes"`
 }
 
+func (e *catalogEntry) overlaps(o *catalogEntry) bool {
+	nested := bytes.HasPrefix(o.Prefix, e.Prefix) || bytes.HasPrefix(e.Prefix, o.Prefix)
+	return nested && !o.HasOwnKeys() && !e.HasOwnKeys()
+}
+
 // catalogChange has the entries that have changed after From and up to To, and nil for those that
 // were removed. From is zero in a journal's first one, which has all entries.
 type catalogChange struct {
@@ -132,9 +137,7 @@ func (c catalog) beforeTenants() catalog {
 // that must have been gone by then.
 func (c *catalog) adopt(e *catalogEntry, later catalog) {
 	for name, old := range c.Tenants {
-		nested := bytes.HasPrefix(old.Prefix, e.Prefix) || bytes.HasPrefix(e.Prefix, old.Prefix)
-		overlaps := nested && !old.HasOwnKeys() && !e.HasOwnKeys()
-		if old.Identity() != e.Identity() && (name == e.Name || overlaps) {
+		if old.Identity() != e.Identity() && (name == e.Name || old.overlaps(e)) {
 			c.remove(name, auth.DeletedTenant)
 		}
 	}

@@ -134,8 +134,9 @@ func (p *Replay) Continue(name string, src io.Reader) error {
 			return nil
 		},
 	})
-	if p.history = sum.Header; !p.hasJournal {
-		p.later = []laterCatalog{{newCatalog(users, nil), true}}
+	if p.history = sum.Header; !p.hasJournal || p.catalogAsOf.Before(p.target.Time) {
+		p.later = append(p.later, laterCatalog{newCatalog(users, nil), !p.hasJournal})
+		p.retired = users.Retired.From(p.target.Revision)
 	}
 	return err
 }
@@ -162,7 +163,7 @@ type Replayed struct {
 // Write writes the backup to w. The default tenant has the leases of the first backup and those
 // that its keys need. Without tenants, the users and roles are from the end of the history.
 //
-// It returns kv.ErrInvalid if the revision is not between the two backups or the wanted tenant is
+// It returns kv.ErrInvalid if the revision is not between the two backups or a wanted tenant is
 // unknown, and kv.ErrCorrupt if the whole history does not lead from the first backup to the keys
 // of the second. After an error, the data in w is not a valid backup.
 func (p *Replay) Write(w io.Writer) (r Replayed, err error) {
@@ -172,6 +173,9 @@ func (p *Replay) Write(w io.Writer) (r Replayed, err error) {
 		r.Time = milliTime(p.target.Time.UnixMilli())
 	}
 	p.adoptLater()
+	if err := p.adoptRetired(); err != nil {
+		return Replayed{}, err
+	}
 	p.claimNewPrefixes()
 	if m.rest, r.Coverage = p.listTenants(); p.target.Tenant == "" {
 		err = p.beginCluster(w, &m)

@@ -22,6 +22,8 @@ type Coverage struct {
 	UsersAt time.Time `json:"users_at,omitzero"`
 	// Except is in the order of the names.
 	Except []TenantAsOf `json:"except,omitempty"`
+	// Damage describes a partial journal that was left out.
+	Damage string `json:"damage,omitempty"`
 }
 
 // TenantAsOf is a tenant that has the keys of another time than was wanted, or none.
@@ -47,6 +49,8 @@ type pastTenants struct {
 	catalogAsOf time.Time
 	// later were first seen after the target, but may have tenants from before.
 	later []laterCatalog
+	// retired has the tenants that the catalog may lack, and that were removed after the target.
+	retired placement.Retired
 }
 
 type laterCatalog struct {
@@ -202,6 +206,31 @@ func (p *Replay) adoptLater() {
 			}
 		}
 	}
+}
+
+// adoptRetired adds the tenants that had claimed a prefix by the target, but that no file lists.
+// They are lost. Without them, their prefixes would seem empty.
+func (p *Replay) adoptRetired() error {
+	if p.retired.FloorOfAll() != 0 {
+		return kv.Invalid("no journal has that time, and too many tenants were deleted after it "+
+			"to tell which prefixes they had; choose revision %d, or one above %d",
+			int64(p.start.Revision), int64(min(p.retired.FloorOfAll(), p.history.Revision-1)))
+	}
+	for _, r := range p.retired {
+		e := &catalogEntry{Tenant: auth.Tenant{
+			Name: r.Name, Shard: kv.ShardID(r.ID), Prefix: r.Prefix, Claimed: r.Claimed,
+		}}
+		hasPrefix := func(o catalogEntry) bool { return o.Identity() >= r.ID && o.overlaps(e) }
+		if !p.lacksClaim(e) || p.tenants[e.Shard] != nil ||
+			slices.ContainsFunc(byName(p.catalog.Tenants), hasPrefix) {
+			continue
+		}
+		if next := p.catalog.Tenants[e.Name]; next != nil && next.Identity() > r.ID {
+			e.Name = placement.RecoveredName(e.Shard)
+		}
+		p.catalog.adopt(e, p.catalog)
+	}
+	return nil
 }
 
 // mayHaveServed reports whether a shard that the catalog lacks counts as serving at the target.

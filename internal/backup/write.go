@@ -139,7 +139,7 @@ func (j *job) users(ctx context.Context) (t *auth.Tables, err error) {
 	if j.opts.Users == nil {
 		return nil, nil //nolint:nilnil // there are no users, and that is no error
 	}
-	if t, err = j.readUsers(ctx); t == nil || t.IsEmpty() {
+	if t, err = j.readUsers(ctx); t == nil || t.IsEmpty() && len(t.Retired) == 0 {
 		return nil, err
 	}
 	j.summary.noteUsers(t)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"slices"
 	"time"
@@ -127,6 +128,36 @@ func (p Past) findJournal(ctx context.Context, t time.Time) (found string, after
 		}
 	}
 	return found, after
+}
+
+// withoutDamagedPartial leaves out the partial journal for a time, if it is damaged and its backup
+// has another journal. Otherwise damage is empty.
+func (p Past) withoutDamagedPartial(ctx context.Context, t time.Time) (_ Past, damage string) {
+	_, f := p.findJournal(ctx, t)
+	if !f.hasPartial {
+		return p, ""
+	}
+	err := p.read(ctx, partialName(f.Name), func(name string, src io.Reader) error {
+		_, err := backup.ReadJournal(name, src, func(*backup.Span) {})
+		return err
+	})
+	end, _ := p.endOfJournal(ctx, journalName(f.Name))
+	if err == nil || end.IsZero() || !p.delivers(ctx, partialName(f.Name)) {
+		return p, ""
+	}
+	p.files = slices.Clone(p.files)
+	p.files[slices.Index(p.files, f)].hasPartial = false
+	return p, err.Error()
+}
+
+// delivers reports whether all bytes of a file arrive. The errors of decryption do not tell.
+func (p Past) delivers(ctx context.Context, name string) bool {
+	file, err := open(ctx, p.in, name)
+	if err == nil {
+		defer file.Close()
+		_, err = io.Copy(io.Discard, file)
+	}
+	return err == nil
 }
 
 // endOfJournal returns the time up to which a journal reaches, or zero if it can't be read.

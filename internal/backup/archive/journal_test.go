@@ -36,9 +36,12 @@ type host struct {
 	dir    string
 	tables auth.Tables
 	last   kv.ShardID
+	// unlisted is a tenant whose user is in no file.
+	unlisted kv.ShardID
 	// shards has a *shard for each ID.
-	shards sync.Map
-	stop   func()
+	shards   sync.Map
+	stop     func()
+	shardMap atomic.Pointer[placement.Map]
 }
 
 const hostEvery = 10 * time.Minute
@@ -157,7 +160,16 @@ func (*host) mark() time.Time {
 	return time.Now()
 }
 
-func (*host) ShardMap() *placement.Map { return &placement.Map{} }
+func (h *host) ShardMap() *placement.Map { return cmp.Or(h.shardMap.Load(), &placement.Map{}) }
+
+// retire deletes the tenant of claim.
+func (h *host) retire() {
+	t, m := must(h.tables.Tenant("p")), *h.ShardMap()
+	now := must(timeline.Current(h.t.Context(), h))
+	m.System.Retired = m.System.Retired.With(t.Settings(0), now)
+	h.shardMap.Store(&m)
+	h.replace("p")
+}
 
 func (h *host) Status(ctx context.Context) (kv.Status, error) {
 	st, err := h.Store.Status(ctx)
@@ -223,7 +235,10 @@ func (h *host) wantFrom(past Past, rev kv.Revision, want string) {
 		Key:   func(k *kv.KeyValue) error { return add(string(k.Key)) },
 		Lease: func(l *kv.Lease) error { return add(int64(l.ID), "=", l.Granted, "s") },
 		Users: func(t *auth.Tables) error {
-			if !slices.EqualFunc(t.Users, t.Tenants, func(u auth.User, t auth.Tenant) bool {
+			withUsers := slices.DeleteFunc(slices.Clone(t.Tenants), func(t auth.Tenant) bool {
+				return t.Shard == h.unlisted
+			})
+			if !slices.EqualFunc(t.Users, withUsers, func(u auth.User, t auth.Tenant) bool {
 				return u.Tenant == t.Name
 			}) {
 				h.t.Errorf("the users are not those of the tenants: %+v", t)
@@ -246,6 +261,9 @@ func (h *host) wantFrom(past Past, rev kv.Revision, want string) {
 	}
 	if !made.Coverage.UsersAt.IsZero() {
 		got = append(got, "(users earlier)")
+	}
+	if made.Coverage.Damage != "" {
+		got = append(got, "(damage)")
 	}
 	if got := strings.Join(got, " "); got != want {
 		h.t.Errorf("got  %s\nwant %s", got, want)

@@ -34,7 +34,13 @@ func (p Past) Write(
 	defer replay.Close()
 	missing, err := p.replayTenants(ctx, replay, f, target.Time)
 	if err != nil {
-		return none, err
+		rest, damage := p.withoutDamagedPartial(ctx, target.Time)
+		if damage == "" {
+			return none, err
+		}
+		made, err := rest.Write(ctx, w, at, dir)
+		made.Coverage.Damage = damage
+		return made, err
 	}
 	if missing != 0 {
 		start, err := p.open(ctx, f.Name)

@@ -455,9 +455,16 @@ func (s *Scheduler) writeHistory(
 		if err != nil {
 			return err
 		}
+		users := func(ctx context.Context) (*auth.Tables, error) {
+			t, err := s.users(ctx)
+			if err == nil && s.host != nil {
+				t.Retired = s.host.ShardMap().System.Retired.From(last.Revision + 1)
+			}
+			return t, err
+		}
 		return s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
 			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
-				backup.Options{Users: s.users, Times: times})
+				backup.Options{Users: users, Times: times})
 			return err
 		})
 	})

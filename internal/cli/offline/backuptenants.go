@@ -90,6 +90,9 @@ func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05
 // PrintCoverage says as of when the tenants of a backup from an archive are.
 func PrintCoverage(out io.Writer, made *backup.Replayed) {
 	c := &made.Coverage
+	if c.Damage != "" {
+		fmt.Fprintln(out, "miruvor: a partial journal is left out:", c.Damage)
+	}
 	var states []string
 	names := map[string][]string{}
 	for _, t := range c.Except {

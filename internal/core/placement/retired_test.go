@@ -10,7 +10,7 @@ import (
 func TestRetiredIsBounded(t *testing.T) {
 	var r Retired
 	for i := range kv.Revision(retiredMax + 2) {
-		r = r.With(fmt.Appendf(nil, "/%d/", i), 10+i)
+		r = r.With(Settings{Prefix: fmt.Appendf(nil, "/%d/", i)}, 10+i)
 	}
 	for key, want := range map[string]kv.Revision{"/0/k": 12, "/5/k": 15, "other": 12} {
 		if got := r.Floor(kv.PointRange([]byte(key))); got != want || len(r) != retiredMax {

@@ -161,7 +161,7 @@ func Delete(id kv.TenantID, cleared kv.Revision) Command {
 // retire records that the prefix of a shard, which may be nil, returns to the default tenant.
 func (d *draft) retire(s *placement.Shard, cleared kv.Revision) {
 	if s != nil && cleared != 0 {
-		d.System.Retired = d.System.Retired.With(s.Tenant.Prefix, cleared)
+		d.System.Retired = d.System.Retired.With(s.Tenant.Settings, cleared)
 	}
 }
 
