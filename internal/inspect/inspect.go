@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -52,7 +53,7 @@ type job struct {
 	scope kvjson.Scope
 	// readable is what the caller asked for and may read.
 	readable auth.Readable
-	// floor is the highest compaction floor of all pages.
+	// floor is the highest compaction floor of all pages, or the one for the caller.
 	floor kv.Revision
 }
 
@@ -105,6 +106,8 @@ func (j *job) scan(
 	ctx context.Context, req *wire.ListVersions, visit func([]wire.Version) error,
 ) error {
 	var stack []wire.ListVersions
+	retired := retiredFilter{Retired: j.readable.Retired}
+	j.floor = max(j.floor, retired.FloorOfAll())
 	for _, keys := range slices.Backward(j.readable.Parts) {
 		stack = append(stack, wire.ListVersions{Keys: keys, Before: req.Before})
 	}
@@ -116,15 +119,29 @@ func (j *job) scan(
 			return err
 		}
 		j.floor, stack = max(j.floor, page.Compacted), pushRest(stack[:len(stack)-1], next, page)
-		if err := visit(slices.DeleteFunc(page.Versions, j.isRetired)); err != nil {
+		if err := visit(slices.DeleteFunc(page.Versions, retired.drops)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (j *job) isRetired(v wire.Version) bool {
-	return j.readable.Retired != nil && j.readable.Retired.Hides(kv.PointRange(v.Key), v.Revision)
+// retiredFilter keeps the versions of removed tenants from a scan.
+type retiredFilter struct {
+	placement.Retired
+	cursor keyCursor
+}
+
+// drops takes the next version. Where the prefixes are forgotten, it leaves only the keys that
+// existed at the floor: the removed tenants' were deleted by then.
+func (f *retiredFilter) drops(v wire.Version) bool {
+	if len(f.Retired) == 0 {
+		return false
+	}
+	floor := f.FloorOfAll()
+	_, isCompacted := f.cursor.advance(v, floor)
+	return isCompacted || v.Deleted && v.Revision == floor ||
+		f.Hides(kv.PointRange(v.Key), v.Revision)
 }
 
 // pushRest pushes the requests for what a page lacks: the keys of other shards, and on top the next
