@@ -12,6 +12,8 @@ import (
 type Address struct {
 	Endpoints []string
 	Access
+	// Guard is set by the Store.
+	Guard Guard
 }
 
 // Access has the credentials for the source of a tenant. Certificates and the key are in PEM.
@@ -55,15 +57,19 @@ func (s *Store) sourceFor(r *record) (Source, error) {
 	if r.Named != s.known.Load().Named { // nothing may run that would close it
 		return nil, kv.Because(kv.ErrNoLeader, "the source has changed meanwhile")
 	}
-	to := Address{Endpoints: s.endpoints(r)}
-	if r.Access != nil {
-		to.Access = *r.Access
-	}
-	source, err := s.cfg.Dial(to)
+	source, err := s.dial(r, recorded{s})
 	if err == nil {
 		all.open = append(all.open, &client{Source: source, named: r.Named})
 	}
 	return source, err
+}
+
+func (s *Store) dial(r *record, guard Guard) (Source, error) {
+	to := Address{Endpoints: s.endpoints(r), Guard: guard}
+	if r.Access != nil {
+		to.Access = *r.Access
+	}
+	return s.cfg.Dial(to)
 }
 
 func (s *Store) endpoints(r *record) []string {

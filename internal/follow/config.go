@@ -95,6 +95,9 @@ type Source interface {
 type Head struct {
 	Cluster  kv.ClusterID
 	Revision kv.Revision
+	// Replaced means that no endpoint leads to the source of the Guard, and most lead to this one.
+	// Only Head at 0 tells that. All other calls fail meanwhile.
+	Replaced bool
 }
 
 // Stream is a watch of a Source, for one goroutine.

@@ -151,6 +151,9 @@ func (l link) head(ctx context.Context, at kv.Revision) (kv.Revision, error) {
 		return 0, kv.Because(kv.ErrNoLeader, "--follow of this node leads to cluster %v, but the "+
 			"source is %v", h.Cluster, l.record.Cluster)
 	}
+	if h.Replaced {
+		return 0, kv.Because(kv.ErrNoLeader, "%v", errDiverged)
+	}
 	return h.Revision, nil
 }
 

@@ -15,6 +15,8 @@ import (
 type session struct {
 	*driver
 	link link
+	// ownsSource means that the session closes the client of its link.
+	ownsSource bool
 	// position is the last revision that is replayed, and floor the last compaction.
 	position, floor kv.Revision
 	batch           batch
@@ -35,13 +37,9 @@ func diverged(format string, args ...any) error {
 
 // runSession returns nil when the cluster is promoted, or has called a promotion off.
 func (d *driver) runSession(ctx context.Context, r *record) error {
-	source, err := d.sourceFor(r)
-	if err != nil {
-		return err
-	}
-	s := &session{driver: d, link: link{source, d.Store, r}, floor: kv.FirstRevision}
-	defer s.closeWatch()
-	head, err := source.Head(ctx, 0)
+	s := &session{driver: d, link: link{store: d.Store, record: r}, floor: kv.FirstRevision}
+	defer s.disconnect()
+	head, err := s.connect(ctx)
 	if err == nil {
 		err = s.checkSource(ctx, head)
 	}

@@ -133,6 +133,9 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 			st.LagSeconds = max(st.LagSeconds, s.since(p.behindAt).Seconds())
 		}
 	}
+	if r.Mode != wire.ModePrimary {
+		st.SourceCluster, st.Strays = r.Cluster, p.status.Strays
+	}
 	st.CopiedBytes, st.TotalBytes = p.status.CopiedBytes, p.status.TotalBytes
 	st.State, st.Source, st.StartedOver = r.state(), r.Source, r.StartedOver
 	if s.cfg.Kept != nil {

@@ -155,6 +155,7 @@ func (s *Store) setSource(ctx context.Context, to Address, prepare func(*record)
 
 // trySource returns kv.ErrInvalid unless a source answers, and accepts the credentials.
 func (s *Store) trySource(ctx context.Context, to Address) (Head, error) {
+	to.Guard = Unrecorded{Follower: s.Standing().Cluster}
 	source, err := s.cfg.Dial(to)
 	if err != nil {
 		return Head{}, err

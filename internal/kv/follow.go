@@ -22,6 +22,10 @@ type FollowStatus struct {
 	State FollowState `json:"state"`
 	// Source has the endpoints of the cluster that it follows, or did.
 	Source []string `json:"source,omitempty"`
+	// SourceCluster is the ID of the source, 0 until the first copy. Only the node itself has it.
+	SourceCluster ClusterID `json:"-"`
+	// Strays has a sentence about each endpoint that leads elsewhere, and is not used.
+	Strays []string `json:"strays,omitempty"`
 	// Revision is the last that is replayed, SourceRevision the source's last that is known.
 	Revision       Revision `json:"revision,omitempty"`
 	SourceRevision Revision `json:"source_revision,omitempty"`
@@ -37,3 +41,7 @@ type FollowStatus struct {
 	// Problem says why it does not advance.
 	Problem string `json:"problem,omitempty"`
 }
+
+// SourceField is the number of a fixed64 field that Miruvor adds to etcd's call Status. If the
+// request has it, a follower answers with its SourceCluster. Unlike a header, it passes grpc-proxy.
+const SourceField = 50_000

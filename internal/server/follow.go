@@ -109,7 +109,7 @@ func (s *Server) followConfig(
 		if err != nil {
 			return nil, err
 		}
-		source.Temp = snapshotDir(&c.Node)
+		source.Temp, source.Guard = snapshotDir(&c.Node), to.Guard
 		return etcdclient.New(source)
 	}
 	cfg.Forwarded = func(ctx context.Context, after kv.Revision) []kv.Revision {

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -23,7 +24,7 @@ type maintenanceServer struct {
 
 // Status returns the status of the node.
 func (s *maintenanceServer) Status(
-	ctx context.Context, _ *pb.StatusRequest,
+	ctx context.Context, r *pb.StatusRequest,
 ) (*pb.StatusResponse, error) {
 	status, err := s.api.store.Status(ctx)
 	if err != nil {
@@ -37,7 +38,7 @@ func (s *maintenanceServer) Status(
 		status.Revision = max(status.Revision, s.askRevision(ctx))
 	}
 	committed, applied := indexes(status.Shards)
-	return &pb.StatusResponse{
+	resp := &pb.StatusResponse{
 		Header:           s.api.header(ctx, status.Revision),
 		Version:          Version,
 		StorageVersion:   StorageVersion,
@@ -51,7 +52,19 @@ func (s *maintenanceServer) Status(
 		IsLearner:        status.IsLearner(),
 		Errors:           statusErrors(standing, status.Alarms),
 		DowngradeInfo:    &pb.DowngradeInfo{},
-	}, nil
+	}
+	resp.ProtoReflect().SetUnknown(sourceField(r, status.Follow))
+	return resp, nil
+}
+
+// sourceField returns the encoded kv.SourceField, or nil.
+func sourceField(r *pb.StatusRequest, f *kv.FollowStatus) []byte {
+	asked, _, _ := protowire.ConsumeTag(r.ProtoReflect().GetUnknown())
+	if asked != kv.SourceField || f == nil || f.State == kv.Primary || f.State == kv.Fenced {
+		return nil
+	}
+	tag := protowire.AppendTag(nil, kv.SourceField, protowire.Fixed64Type)
+	return protowire.AppendFixed64(tag, uint64(f.SourceCluster))
 }
 
 // askRevisionTimeout limits how long Status waits for other nodes, since it must also work

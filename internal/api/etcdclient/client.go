@@ -9,33 +9,24 @@
 //
 //  1. All calls go to one member until that fails.
 //  2. A write whose error is not kv.ErrUncertain had no effect.
+//  3. A call is sent only on a socket that a survey of all endpoints has found to lead to the
+//     source.
 package etcdclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"math"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
@@ -50,80 +41,43 @@ type Options struct {
 	Tenant string
 	// Temp is the directory for snapshots.
 	Temp string
+	// Guard says which cluster is the source. With nil it is the one on which the endpoints agree.
+	Guard follow.Guard
 }
 
 // Client implements follow.Source.
 type Client struct {
 	options Options
-	members []*member
-	// failures counts the members that have failed, and so selects the current one.
-	failures atomic.Uint64
+	surveys surveyor
+	// current is the index of the endpoint that is tried first.
+	current atomic.Int64
 }
 
 var _ follow.Source = (*Client)(nil)
 
-type member struct {
-	endpoint string
-	conn     *grpc.ClientConn
-	token    atomic.Pointer[string]
-	// signingIn has an element while somebody asks for a token.
-	signingIn chan struct{}
-}
-
 // New returns a client that connects when it is used. The caller closes it.
 func New(o Options) (*Client, error) {
-	c := &Client{options: o}
+	c, first := &Client{options: o}, new(survey)
+	v := &c.surveys
+	v.guard, v.last = cmp.Or[follow.Guard](o.Guard, follow.Unrecorded{}), first
+	v.ctx, v.cancel = context.WithCancel(context.Background())
+	first.strays = make([]string, len(o.Endpoints))
+	v.judge.suspects = make([]bool, len(o.Endpoints))
 	for _, endpoint := range o.Endpoints {
-		security := insecure.NewCredentials()
-		scheme, address, _ := strings.Cut(endpoint, "://")
-		if scheme == "https" {
-			security = credentials.NewTLS(o.TLS)
-		}
-		conn, err := grpc.NewClient("passthrough:///"+address,
-			grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
-			grpc.WithUnaryInterceptor(markUnsent),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-			grpc.WithKeepaliveParams(keepalive.ClientParameters{
-				Time: 10 * time.Second, Timeout: 5 * time.Second,
-			}),
-			grpc.WithConnectParams(grpc.ConnectParams{
-				MinConnectTimeout: quickRead.timeout, Backoff: backoff.Config{
-					BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second,
-				},
-			}))
+		conn, err := newConnection(endpoint, o.TLS)
 		if err != nil {
 			c.Close()
-			return nil, fmt.Errorf("source %s: %w", endpoint, err)
+			return nil, err
 		}
-		c.members = append(c.members,
-			&member{endpoint: endpoint, conn: conn, signingIn: make(chan struct{}, 1)})
+		m := &member{endpoint: endpoint, options: &c.options, signingIn: make(chan struct{}, 1)}
+		first.channels = append(first.channels,
+			&channel{member: m, conn: conn, probe: probe{err: errNotConnected}})
 	}
 	return c, nil
 }
 
 // Close ends all calls.
-func (c *Client) Close() {
-	for _, m := range c.members {
-		_ = m.conn.Close() // it fails only if it is closed
-	}
-}
-
-// unsent is the error of a request that has not left this process.
-type unsent struct{ error }
-
-func (e unsent) Unwrap() error { return e.error }
-
-func markUnsent(
-	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
-	invoke grpc.UnaryInvoker, options ...grpc.CallOption,
-) error {
-	var to peer.Peer
-	err := invoke(ctx, method, req, reply, conn, append(options, grpc.Peer(&to))...)
-	if err != nil && to.Addr == nil {
-		return unsent{err}
-	}
-	return err
-}
+func (c *Client) Close() { c.surveys.close() }
 
 // policy says how long one member may take for a call, and whether the call may be repeated.
 type policy struct {
@@ -147,69 +101,24 @@ func call[T any](
 		timing.Add(stopwatch.Wait{Stage: wire.StageNetwork}, time.Since(began))
 		meter.From(ctx).AddTiming(&timing)
 	}(time.Now())
-	for range c.members {
-		failures := c.failures.Load()
-		m := c.members[failures%uint64(len(c.members))]
-		attempt := func() (T, error) {
-			ctx, cancel := context.WithTimeout(m.authorize(ctx, c.options.Tenant), p.timeout)
-			defer cancel()
-			return f(ctx, m.conn)
+	source := c.surveys.guard.Identity().Source
+	s := c.surveys.current(ctx, source)
+	first, n := c.current.Load(), int64(len(s.channels))
+	for step := range n {
+		i := (first + step) % n
+		if !s.accepts(int(i), source) {
+			c.current.CompareAndSwap(i, (i+1)%n)
+			continue
 		}
-		token := m.token.Load()
-		if result, err = attempt(); c.options.User != "" && needsSignIn(err, token != nil) {
-			if err = m.signIn(ctx, &c.options, token); err == nil {
-				result, err = attempt()
-			}
-		}
-		err = translate(m.endpoint, err, p.once)
+		result, err = try(ctx, s.channels[i], p, f)
 		unavailable := errors.Is(err, kv.ErrNoLeader)
 		if ctx.Err() != nil || !unavailable && !errors.Is(err, kv.ErrUncertain) {
+			return result, err
+		}
+		c.surveys.start() // an endpoint that did not answer the last one may serve now
+		if c.current.CompareAndSwap(i, (i+1)%n); !unavailable {
 			break
 		}
-		if c.failures.CompareAndSwap(failures, failures+1); !unavailable {
-			break
-		}
 	}
-	return result, err
-}
-
-// authorize adds the token to ctx, and asks a member without a leader to refuse the call.
-func (m *member) authorize(ctx context.Context, tenant string) context.Context {
-	md := metadata.Pairs(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
-	if token := m.token.Load(); token != nil {
-		md.Set(rpctypes.TokenFieldNameGRPC, *token)
-	}
-	if tenant != "" {
-		md.Set(kvjson.TenantHeader, tenant)
-	}
-	return metadata.NewOutgoingContext(ctx, md)
-}
-
-// signInTimeout allows for a slow password hash.
-const signInTimeout = 10 * time.Second
-
-// signIn replaces a token that was refused, unless another call has done so.
-func (m *member) signIn(ctx context.Context, o *Options, refused *string) error {
-	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
-	defer cancel()
-	select {
-	case m.signingIn <- struct{}{}:
-		defer func() { <-m.signingIn }()
-	case <-ctx.Done():
-		return unsent{ctx.Err()}
-	}
-	if m.token.Load() != refused {
-		return nil
-	}
-	resp, err := pb.NewAuthClient(m.conn).Authenticate(ctx,
-		&pb.AuthenticateRequest{Name: o.User, Password: o.Password})
-	switch {
-	case err == nil:
-		m.token.Store(&resp.Token)
-	case is(err, rpctypes.ErrGRPCAuthNotEnabled):
-		m.token.Store(nil)
-	default:
-		return unsent{err}
-	}
-	return nil
+	return result, cmp.Or(err, s.failure())
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -22,8 +23,9 @@ import (
 type answers map[string]error
 
 func (a answers) serve(_ any, stream grpc.ServerStream) error {
+	signedIn := len(metadata.ValueFromIncomingContext(stream.Context(), "token")) > 0
 	method, _ := grpc.MethodFromServerStream(stream)
-	if err := a[path.Base(method)]; err != nil {
+	if err := a[path.Base(method)]; err != nil && (!signedIn || !needsSignIn(err, true)) {
 		return err
 	}
 	return stream.SendMsg(new(emptypb.Empty))

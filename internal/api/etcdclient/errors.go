@@ -50,6 +50,11 @@ func needsSignIn(err error, hasToken bool) bool {
 		!hasToken && is(err, rpctypes.ErrGRPCPermissionDenied))
 }
 
+// isTooLarge reports whether gRPC has refused to send or to receive a message.
+func isTooLarge(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "message larger than max")
+}
+
 // translate returns the error of package kv for that of a member. One that is unavailable has
 // kv.ErrNoLeader, or kv.ErrUncertain if it may have got a write.
 func translate(endpoint string, err error, isWrite bool) error {
@@ -72,7 +77,7 @@ func translate(endpoint string, err error, isWrite bool) error {
 		sentinel = kv.ErrInvalid
 	case status.Code(err) == codes.Unimplemented:
 		sentinel = errors.ErrUnsupported
-	case strings.Contains(text, "received message larger than max"):
+	case isTooLarge(err):
 		sentinel = kv.ErrTooLarge
 	case isWrite:
 		sentinel = kv.ErrUncertain

@@ -15,10 +15,14 @@ import (
 
 // invoke calls a unary method, and returns its response of type R.
 func invoke[R any](ctx context.Context, c *Client, p policy, method string, req any) (*R, error) {
-	return call(ctx, c, p, func(ctx context.Context, conn *grpc.ClientConn) (*R, error) {
+	return call(ctx, c, p, unary[R](method, req))
+}
+
+func unary[R any](method string, req any) func(context.Context, *grpc.ClientConn) (*R, error) {
+	return func(ctx context.Context, conn *grpc.ClientConn) (*R, error) {
 		resp := new(R)
 		return resp, conn.Invoke(ctx, "/etcdserverpb."+method, req, resp)
-	})
+	}
 }
 
 func headRequest(at kv.Revision) *pb.RangeRequest {
@@ -30,8 +34,15 @@ func revisionOf(h *pb.ResponseHeader) kv.Revision { return kv.Revision(h.GetRevi
 // Head implements follow.Source.
 func (c *Client) Head(ctx context.Context, at kv.Revision) (follow.Head, error) {
 	resp, err := invoke[pb.RangeResponse](ctx, c, quickRead, "KV/Range", headRequest(at))
+	if r, ok := errors.AsType[replaced](err); ok && at == 0 {
+		return r.by, nil
+	}
+	return headOf(resp), err
+}
+
+func headOf(resp *pb.RangeResponse) follow.Head {
 	h := resp.GetHeader()
-	return follow.Head{Cluster: kv.ClusterID(h.GetClusterId()), Revision: revisionOf(h)}, err
+	return follow.Head{Cluster: kv.ClusterID(h.GetClusterId()), Revision: revisionOf(h)}
 }
 
 // Range implements follow.Source.

@@ -3,6 +3,7 @@ package etcdclient
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -47,11 +48,12 @@ func (c *Client) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, e
 				return kv.Lease{}, err
 			}
 			_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(id)}) // Recv has the error
-			_ = stream.CloseSend()
 			resp, err := stream.Recv()
 			if err != nil {
 				return kv.Lease{}, err
 			}
+			// grpc-proxy drops the answer if the stream is closed earlier.
+			_ = stream.CloseSend()
 			if _, _ = stream.Recv(); resp.TTL <= 0 { // etcd logs a stream that is cancelled
 				err = rpctypes.ErrGRPCLeaseNotFound
 			}
@@ -76,10 +78,7 @@ func (c *Client) LeaseTimeToLive(ctx context.Context, id kv.LeaseID, keys bool) 
 func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 	return call(ctx, c, longRead,
 		func(ctx context.Context, to *grpc.ClientConn) (kv.LeaseList, error) {
-			if err := awaitApplied(ctx, to); err != nil {
-				return kv.LeaseList{}, err
-			}
-			resp, err := pb.NewLeaseClient(to).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+			resp, err := listLeases(ctx, to)
 			list := kv.LeaseList{Revision: revisionOf(resp.GetHeader())}
 			for _, l := range resp.GetLeases() {
 				list.IDs = append(list.IDs, kv.LeaseID(l.ID))
@@ -89,11 +88,37 @@ func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 		})
 }
 
-// awaitApplied returns once a member has applied all that is committed. etcd answers some calls
-// from the member's own state.
-func awaitApplied(ctx context.Context, conn *grpc.ClientConn) error {
+// listTries bounds the lists of listLeases.
+const listTries = 5
+
+// listLeases returns the list of a member that is current. A proxy spreads calls over members, so
+// each try waits for more of them.
+func listLeases(ctx context.Context, conn *grpc.ClientConn) (*pb.LeaseLeasesResponse, error) {
+	current, reads := map[uint64]bool{}, 1
+	if channelOf(ctx).proxied {
+		reads = 3 // the usual number of members
+	}
+	for try := range listTries {
+		for range reads << try {
+			member, err := awaitApplied(ctx, conn)
+			if err != nil {
+				return nil, err
+			}
+			current[member] = true
+		}
+		resp, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+		if err != nil || current[resp.Header.GetMemberId()] {
+			return resp, err
+		}
+	}
+	return nil, errors.New("the member that lists the leases answers no reads")
+}
+
+// awaitApplied returns a member's ID once it has applied all that is committed. etcd answers some
+// calls from the member's own state.
+func awaitApplied(ctx context.Context, conn *grpc.ClientConn) (member uint64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
 	defer cancel()
-	_, err := pb.NewKVClient(conn).Range(ctx, headRequest(0))
-	return err
+	resp, err := pb.NewKVClient(conn).Range(ctx, headRequest(0))
+	return resp.GetHeader().GetMemberId(), err
 }

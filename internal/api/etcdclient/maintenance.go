@@ -74,7 +74,7 @@ func (c *Client) Snapshot(
 func receiveSnapshot(
 	ctx context.Context, conn *grpc.ClientConn, file io.WriterAt, progress func(done, total int64),
 ) (size int64, _ error) {
-	if err := awaitApplied(ctx, conn); err != nil {
+	if _, err := awaitApplied(ctx, conn); err != nil {
 		return 0, err
 	}
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})

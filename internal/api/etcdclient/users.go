@@ -52,7 +52,7 @@ func (c *Client) authStatus(ctx context.Context) (*auth.Tables, error) {
 // certificate may permit that read.
 func hasAuthEnabled(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 	ctx = metadata.NewOutgoingContext(ctx, nil)
-	err := awaitApplied(ctx, conn)
+	_, err := awaitApplied(ctx, conn)
 	if err == nil {
 		_, err = pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{})
 	}

@@ -2,18 +2,14 @@ package etcdclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"strings"
-	"time"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
-	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -23,39 +19,86 @@ type Watch struct {
 	// when the channel is closed. It is kv.ErrCompacted if events are lost.
 	Responses <-chan kv.WatchResponse
 	Err       error
-	stream    pb.Watch_WatchClient
 	cancel    context.CancelFunc
 	// answered is closed at the source's first response, or when the watch fails.
 	answered chan struct{}
 	// open has the events of the revision whose next fragment may follow.
 	open []kv.Event
+
+	conn *grpc.ClientConn
+	keys kv.Range
+	// through is nil unless the watch is that of a Client.
+	through *channel
+	// next is the first revision that is not received, or 0 if that is unknown.
+	next kv.Revision
+	// wholeBytesMax is the longest response that is not asked for in fragments.
+	wholeBytesMax int
+	call          atomic.Pointer[watchCall]
 }
 
-// The responses that are received and not taken are merged, up to so many bytes.
-const watchBufferBytes = 4 << 20
+// watchCall is one of the gRPC streams that a Watch uses in turn.
+type watchCall struct {
+	pb.Watch_WatchClient
+	cancel               context.CancelFunc
+	fragments, hadEvents bool
+}
+
+const (
+	// The responses that are received and not taken are merged, up to so many bytes.
+	watchBufferBytes = 4 << 20
+	// wholeBytesMax holds the deletion of millions of keys. etcd builds a fragment in time that is
+	// quadratic in its events. So fragments are only for a backlog of long values.
+	wholeBytesMax = 256 << 20
+)
 
 // StartWatch watches keys from a revision on. The caller closes the watch.
 func StartWatch(
 	ctx context.Context, conn *grpc.ClientConn, keys kv.Range, from kv.Revision,
 ) (*Watch, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	stream, err := pb.NewWatchClient(conn).Watch(ctx, grpc.MaxCallRecvMsgSize(math.MaxInt32))
-	if err != nil {
-		cancel()
-		return nil, fmt.Errorf("watch the source: %w", err)
+	w := &Watch{conn: conn, keys: keys, next: from, wholeBytesMax: wholeBytesMax}
+	if err := w.start(ctx); err != nil {
+		return nil, err
 	}
-	create := &pb.WatchCreateRequest{StartRevision: int64(from), Fragment: true}
-	create.Key, create.RangeEnd = Bounds(keys)
-	_ = stream.Send(&pb.WatchRequest{ // Recv has the error
-		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create},
-	})
+	return w, nil
+}
+
+func (w *Watch) start(ctx context.Context) error {
+	ctx, w.cancel = context.WithCancel(ctx)
+	if err := w.reopen(ctx, false); err != nil {
+		w.cancel()
+		return fmt.Errorf("watch the source: %w", err)
+	}
 	responses := make(chan kv.WatchResponse, 1)
-	w := &Watch{Responses: responses, stream: stream, cancel: cancel, answered: make(chan struct{})}
+	w.Responses, w.answered = responses, make(chan struct{})
 	go func() {
 		defer close(responses)
-		w.Err = w.receive(responses)
+		w.Err = w.receive(ctx, responses)
 	}()
-	return w, nil
+	return nil
+}
+
+// reopen replaces the call by one from the next revision on.
+func (w *Watch) reopen(ctx context.Context, fragments bool) (err error) {
+	if old := w.call.Load(); old != nil {
+		old.cancel()
+	}
+	c, bytesMax := &watchCall{fragments: fragments}, w.wholeBytesMax
+	if fragments {
+		bytesMax = math.MaxInt32 // grpc-proxy makes none
+	}
+	ctx, c.cancel = context.WithCancel(ctx)
+	c.Watch_WatchClient, err = pb.NewWatchClient(w.conn).Watch(ctx,
+		grpc.MaxCallRecvMsgSize(bytesMax))
+	if err != nil {
+		return err
+	}
+	create := &pb.WatchCreateRequest{StartRevision: int64(w.next), Fragment: fragments}
+	create.Key, create.RangeEnd = Bounds(w.keys)
+	_ = c.Send(&pb.WatchRequest{ // Recv has the error
+		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create},
+	})
+	w.call.Store(c)
+	return nil
 }
 
 // Close ends the watch, and waits for its goroutine.
@@ -65,17 +108,52 @@ func (w *Watch) Close() {
 	}
 }
 
-// Progress asks for a progress notification. If that fails, the watch ends.
+// Progress asks for a progress notification. The source may ignore that.
 func (w *Watch) Progress() {
-	_ = w.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{
+	_ = w.call.Load().Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{
 		ProgressRequest: &pb.WatchProgressRequest{},
 	}})
 }
 
-func (w *Watch) receive(out chan kv.WatchResponse) error {
-	resp, err := w.stream.Recv()
+// response returns the next response, from another call if this one can't deliver it.
+func (w *Watch) response(ctx context.Context) (resp *pb.WatchResponse, err error) {
+	for err == nil {
+		c := w.call.Load()
+		if c.fragments && c.hadEvents && len(w.open) == 0 {
+			err = w.reopen(ctx, false)
+			continue
+		}
+		if resp, err = c.Recv(); err == nil && w.through != nil {
+			err = w.through.checkCluster(resp.Header)
+		}
+		switch {
+		case isTooLarge(err) && !c.fragments && w.next != 0:
+			err = w.reopen(ctx, true)
+		case err != nil:
+		case c.hadEvents && w.skips(resp):
+			err = w.reopen(ctx, false)
+		default:
+			c.hadEvents = c.hadEvents || len(resp.Events) > 0
+			return resp, nil
+		}
+	}
+	return nil, err
+}
+
+// skips reports whether grpc-proxy may have left out revisions. After the first events of a watch,
+// it merges that with another of the same keys, even if it has not caught up.
+func (w *Watch) skips(resp *pb.WatchResponse) bool {
+	return w.through != nil && w.through.proxied && len(resp.Events) > 0 &&
+		kv.Revision(resp.Events[0].Kv.GetModRevision()) > w.next
+}
+
+func (w *Watch) receive(ctx context.Context, out chan kv.WatchResponse) error {
+	resp, err := w.response(ctx)
 	close(w.answered)
-	for queued := 0; ; resp, err = w.stream.Recv() {
+	if rev := revisionOf(resp.GetHeader()); w.next == 0 && rev > 0 {
+		w.next = rev + 1
+	}
+	for queued := 0; ; resp, err = w.response(ctx) {
 		switch {
 		case err != nil:
 			return fmt.Errorf("watch the source: %w", err)
@@ -89,6 +167,7 @@ func (w *Watch) receive(out chan kv.WatchResponse) error {
 		if next.Revision == 0 {
 			continue
 		}
+		w.next = next.Revision + 1
 		for i := range next.Events {
 			size += eventBytes + len(next.Events[i].KV.Key) + len(next.Events[i].KV.Value)
 		}
@@ -130,71 +209,4 @@ func (w *Watch) read(resp *pb.WatchResponse) kv.WatchResponse {
 		return kv.WatchResponse{}
 	}
 	return kv.WatchResponse{Events: events[:whole:whole], Revision: events[whole-1].KV.ModRevision}
-}
-
-// stream is a Watch as a follow.Stream.
-type stream struct {
-	*Watch
-	client *Client
-	conn   *grpc.ClientConn
-	// early means an etcd before 3.6. It skips no revisions, and may report progress before it has
-	// sent the events.
-	early bool
-}
-
-// Watch implements follow.Source.
-func (c *Client) Watch(ctx context.Context, from kv.Revision) (follow.Stream, error) {
-	s := &stream{client: c}
-	md, err := call(ctx, c, quickRead,
-		func(ctx context.Context, conn *grpc.ClientConn) (metadata.MD, error) {
-			md, _ := metadata.FromOutgoingContext(ctx)
-			st, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-			if err != nil {
-				return nil, err
-			}
-			s.conn, s.early = conn, isEarly(st.Version)
-			return md, awaitApplied(ctx, conn) // which tests the token
-		})
-	if err == nil {
-		s.Watch, err = StartWatch(metadata.NewOutgoingContext(ctx, md), s.conn, kv.Range{}, from)
-	}
-	if err != nil {
-		return nil, err
-	}
-	select {
-	case <-s.answered:
-		return s, nil
-	case <-time.After(quickRead.timeout):
-		s.Close()
-		return nil, kv.Because(kv.ErrNoLeader, "the source does not confirm the watch")
-	}
-}
-
-func isEarly(version string) bool {
-	minor, _, _ := strings.Cut(strings.TrimPrefix(version, "3."), ".")
-	return len(minor) == 1 && minor < "6"
-}
-
-func (s *stream) Progress() {
-	if !s.early {
-		s.Watch.Progress()
-	}
-}
-
-func (s *stream) Next(wait time.Duration) (kv.WatchResponse, error) {
-	if wait == 0 && len(s.Responses) == 0 {
-		return kv.WatchResponse{}, nil
-	}
-	select {
-	case resp, open := <-s.Responses:
-		if !open {
-			return resp, s.Err
-		}
-		return resp, nil
-	case <-time.After(wait):
-	}
-	if c := s.client; c.members[c.failures.Load()%uint64(len(c.members))].conn != s.conn {
-		return kv.WatchResponse{}, errors.New("the watched member of the source has failed")
-	}
-	return kv.WatchResponse{}, nil
 }

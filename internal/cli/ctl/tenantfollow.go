@@ -70,6 +70,7 @@ func followFields(f *kv.FollowStatus) (fields []term.Field) {
 		{"source", overview.SourceText(f)},
 		{"started over", f.StartedOver},
 		{"problem", f.Problem},
+		{"not used", strings.Join(f.Strays, "; ")},
 		{"earlier keys", strings.Join(f.Kept, ", ")},
 	} {
 		if field[1] != "" {

@@ -18,6 +18,9 @@ func MergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
 		return cmp.Or(a, b)
 	}
 	m := *a
+	if len(b.Strays) > len(a.Strays) {
+		m.Strays = b.Strays
+	}
 	m.Revision = max(a.Revision, b.Revision)
 	m.SourceRevision = max(a.SourceRevision, b.SourceRevision)
 	m.CopiedBytes, m.TotalBytes = max(a.CopiedBytes, b.CopiedBytes), max(a.TotalBytes, b.TotalBytes)
@@ -35,6 +38,12 @@ func (t *View) diagnoseFollow() {
 		t.report("the cluster is fenced: a follower of it was promoted")
 		t.advise("Point clients to that cluster. To make this one its standby, start it with " +
 			"--follow.")
+	}
+	for _, stray := range f.Strays {
+		t.report("an endpoint of the source is not used: %s", stray)
+	}
+	if len(f.Strays) > 0 {
+		t.advise("Repair that member of the source, or remove it from --follow.")
 	}
 	if f.Problem != "" {
 		t.report("following is interrupted: %s", f.Problem)

@@ -37,6 +37,7 @@ export function following(follow) {
     ),
     state === 'copying' &&
       element('progress', { 'aria-label': 'Copied', max: total, value: total && copied }),
+    follow.strays && notice('warn', `Not used: ${follow.strays.join('; ')}`),
     follow.problem && notice('warn', follow.problem),
     follow.started_over && note(`It last started over because: ${follow.started_over}`),
     follow.kept && note(`Earlier keys are in ${follow.kept.join(', ')}.`),

@@ -88,6 +88,7 @@
  * @property {string[]} [source]
  * @property {number} [revision]
  * @property {number} [source_revision]
+ * @property {string[]} [strays]
  * @property {number} [lag_seconds]
  * @property {number} [copied_bytes]
  * @property {number} [total_bytes]
