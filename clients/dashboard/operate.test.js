@@ -137,6 +137,9 @@ test('following and certificates, from an edited answer', async (t) => {
   await page.getByRole('row', { name: `${html} intermediate n2` }).waitFor()
   json.follow = { state: 'following', lag_seconds: 0.02 }
   await page.getByLabel('Following').getByText('20 ms').waitFor()
+  json.follow.verdict = { promotable: false, obstacles: ['no quorum'], forceable: true }
+  await page.getByLabel('Following').getByText('no quorum').waitFor()
+  await page.getByLabel('Following').getByText('unknown').waitFor()
 })
 
 test('nothing scrolls sideways on a phone', async (t) => {

@@ -141,6 +141,30 @@ groups:
           summary: "The cluster is behind the one that it follows"
           runbook_url: docs/reference/alerts.md#miruvorfollowerlags
 
+      - alert: MiruvorStandbyNotPromotable
+        expr: |
+          min by (job) (miruvor_follow_promotable) == 0
+            or min by (job, tenant) (miruvor_tenant_follow_promotable) == 0
+              unless on (job) miruvor_follow_promotable
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby could not be promoted without a loss"
+          runbook_url: docs/reference/alerts.md#miruvorstandbynotpromotable
+
+      - alert: MiruvorOldSourceInUse
+        expr: |
+          max by (job, tenant) (
+            miruvor_follow_source_fence{state="writable"}
+              or miruvor_tenant_follow_source_fence{state="writable"}
+              or miruvor_follow_source_renewed_leases > 0
+              or miruvor_tenant_follow_source_renewed_leases > 0
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of a promoted cluster takes writes or renews leases"
+          runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
+
       - alert: MiruvorBackupMissing
         expr: |
           time() - max by (job) (miruvor_backup_time_seconds)

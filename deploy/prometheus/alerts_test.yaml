@@ -123,6 +123,30 @@ tests:
               summary: "The cluster is behind the one that it follows"
               runbook_url: docs/reference/alerts.md#miruvorfollowerlags
 
+  - name: a standby has an obstacle, and an old source is disarmed
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_follow_promotable{job="kv"}', values: "1x20 0x20"}
+      - {series: 'miruvor_tenant_follow_promotable{job="kv",tenant="a"}', values: "1x20 0x20"}
+      - {series: 'miruvor_follow_source_fence{job="new",state="writable"}', values: "_x21 1x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MiruvorStandbyNotPromotable}
+      - {eval_time: 20m, alertname: MiruvorOldSourceInUse}
+      - eval_time: 30m
+        alertname: MiruvorStandbyNotPromotable
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: "The standby could not be promoted without a loss"
+              runbook_url: docs/reference/alerts.md#miruvorstandbynotpromotable
+      - eval_time: 30m
+        alertname: MiruvorOldSourceInUse
+        exp_alerts:
+          - exp_labels: {severity: critical, job: new}
+            exp_annotations:
+              summary: "The source of a promoted cluster takes writes or renews leases"
+              runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
+
   - name: a tenant fills up, and loses its leader
     interval: 1m
     input_series:

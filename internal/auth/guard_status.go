@@ -110,11 +110,24 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 			backups.Problem = hiddenProblem
 			st.Backups = &backups
 		}
-		if st.Follow != nil && st.Follow.Problem != "" {
-			st.Follow = new(*st.Follow)
-			st.Follow.Problem = hiddenProblem
+		if st.Follow != nil {
+			st.Follow = withoutProblems(*st.Follow)
 		}
 	}
+}
+
+// withoutProblems hides the texts that may name keys or tenants.
+func withoutProblems(f kv.FollowStatus) *kv.FollowStatus {
+	for _, text := range []*string{&f.Problem, &f.CalledOff} {
+		if *text != "" {
+			*text = hiddenProblem
+		}
+	}
+	if f.Verdict != nil && !f.Verdict.Promotable {
+		f.Verdict = new(*f.Verdict)
+		f.Verdict.Obstacles = []string{hiddenProblem}
+	}
+	return &f
 }
 
 // shownBorders returns what r sees of each border: the key, or a placeholder. Placeholders sort

@@ -25,6 +25,13 @@ type Config struct {
 	Kept func() []string
 	// Forwarded returns the results of Store.Forwarded on all nodes that answer, joined.
 	Forwarded func(ctx context.Context, after kv.Revision) []kv.Revision
+	// Renewed returns the results of Store.Renewed likewise.
+	Renewed func(ctx context.Context) []kv.LeaseID
+	// Layout describes a cluster, and is nil for a tenant. It does not block.
+	Layout func() Layout
+	// Verdicts, unless nil, returns those of the tenants that are promoted with the cluster, by
+	// their names. It does not block.
+	Verdicts func() map[string]*kv.Verdict
 	// Go runs the loops of a tenant in the background, with a context that ends when it is removed.
 	// With nil it can't follow.
 	Go func(run func(context.Context))
@@ -47,6 +54,13 @@ const (
 	KeepRecent
 )
 
+// Layout is what decides whether a cluster with data can follow.
+type Layout struct {
+	HasSplit, HasTenants bool
+	// RestoredAt is the revision of the backup from which the node has started, or 0.
+	RestoredAt kv.Revision
+}
+
 // Node is the local node. All of its methods time out by themselves.
 type Node interface {
 	kv.Tenant
@@ -65,6 +79,8 @@ type Source interface {
 	// is not 0, and can't be read.
 	Head(ctx context.Context, at kv.Revision) (Head, error)
 	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
+	// Peek is Range at the first endpoint that answers, whatever it leads to.
+	Peek(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error)
 	Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error)
 	// Watch watches all keys; from 0 on, it has all that changes after it returns. The caller

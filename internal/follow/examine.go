@@ -64,9 +64,16 @@ func (s *Store) examine(ctx context.Context, r *record, req Request, result *Res
 		err = c.addLeasesAndUsers(ctx, l)
 	}
 	result.Comparison = c
-	if err == nil && req.DryRun {
+	var wait func() error
+	if req.DryRun {
 		observe := cmp.Or(time.Duration(req.ObserveSeconds*float64(time.Second)), ObserveDefault)
-		result.Writers, err = l.findWriters(ctx, observe)
+		wait = func() (err error) {
+			result.Writers, err = l.findWriters(ctx, observe)
+			return err
+		}
+	}
+	if err == nil {
+		result.Clients, err = l.findClients(ctx, wait)
 	}
 	return err
 }

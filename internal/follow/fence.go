@@ -44,6 +44,12 @@ var probe = kv.TxnRequest{
 	Success:  []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange([]byte{0})}}},
 }
 
+var (
+	errIgnoresFence = kv.Invalid("the source ignores the fence, as Miruvor before 0.3.0 does; " +
+		"upgrade it")
+	errFollowsThird = kv.Invalid("it follows a third cluster; promote it first")
+)
+
 // raiseFence stops the writes of a source. It returns kv.ErrInvalid if that is impossible.
 func raiseFence(ctx context.Context, source Source, f fenceID) error {
 	if _, err := source.RaiseAlarm(ctx, f.alarm()); err != nil {
@@ -51,7 +57,7 @@ func raiseFence(ctx context.Context, source Source, f fenceID) error {
 	}
 	switch _, err := source.Txn(ctx, probe); {
 	case err == nil:
-		return kv.Invalid("the source ignores the fence, as Miruvor before 0.3.0 does; upgrade it")
+		return errIgnoresFence
 	case !errors.Is(err, kv.ErrFenced):
 		return fmt.Errorf("test the fence: %w", err)
 	}
@@ -110,26 +116,38 @@ func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	r, err := s.read(ctx)
 	switch {
 	case err != nil:
+		return false, err
 	case r.Mode.Replays() || s.isNew(r.Epoch):
-		err = kv.Invalid("it follows a third cluster; promote it first")
-	case r.Mode == wire.ModePrimary:
-		changed = true
-		r, err = s.write(ctx, record{
-			Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
-		})
-	case r.Fence != f:
-		err = errOtherFence
+		return false, errFollowsThird
+	case r.Mode != wire.ModePrimary && r.Fence != f:
+		return false, errOtherFence
+	}
+	return r.Mode == wire.ModePrimary, s.fenceSelf(ctx, r, f)
+}
+
+// fenceSelf raises a fence in a primary, or finishes doing so.
+func (s *Store) fenceSelf(ctx context.Context, r *record, f fenceID) (err error) {
+	if r.Mode == wire.ModePrimary {
+		r, err = s.write(ctx, r.draining(f))
 	}
 	if err == nil {
 		_, err = s.Node.Leases(ctx) // waits for the revocations that have begun
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	next := *r
 	next.Mode = wire.ModeFenced
 	_, _, err = s.setTwice(ctx, next)
-	return changed, err
+	return err
+}
+
+// draining returns the record with which a primary begins to raise a fence.
+func (r *record) draining(f fenceID) record {
+	return record{
+		Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
+		Lifted: r.Lifted, Stays: union(r.Stays, r.Source),
+	}
 }
 
 // ClearAlarm implements kv.Maintainer. Without its fence the cluster takes writes again.
@@ -142,6 +160,9 @@ func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	if err != nil || r.state() != kv.Fenced || r.Fence != f {
 		return false, err
 	}
-	_, _, err = s.set(ctx, record{Epoch: r.Epoch, Generation: r.Generation})
+	_, _, err = s.set(ctx, record{
+		Epoch: r.Epoch, Generation: r.Generation, Lifted: r.liftedWithFence(),
+		Stays: union(r.Stays, s.situation(r).settings()),
+	})
 	return err == nil, err
 }

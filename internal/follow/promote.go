@@ -24,6 +24,9 @@ type Request struct {
 	Force bool `json:"force,omitempty"`
 	// Cancel calls off a promotion that has not finished.
 	Cancel bool `json:"cancel,omitempty"`
+	// Fence fences the old source of a primary again. SourceGone stops looking at it.
+	Fence      bool `json:"fence,omitempty"`
+	SourceGone bool `json:"source_gone,omitempty"`
 }
 
 // Result answers a Request.
@@ -34,18 +37,24 @@ type Result struct {
 	Revision   kv.Revision `json:"revision"`
 	Comparison *Comparison `json:"comparison,omitempty"`
 	Writers    *Writers    `json:"writers,omitempty"`
+	Clients    *Clients    `json:"clients,omitempty"`
+	// Obstacles are those that a dry run finds in the status.
+	Obstacles   []string       `json:"obstacles,omitempty"`
+	SourceFence kv.SourceFence `json:"source_fence,omitempty"`
 	// PauseMillis is how long the fence held writes.
 	PauseMillis int64 `json:"pause_ms,omitempty"`
-	// Loss is set if the promotion is forced, and the source not fenced.
+	// Loss is set if the promotion is forced.
 	Loss *Loss `json:"loss,omitempty"`
 }
 
 // Loss describes what a forced promotion may lose: all that the source wrote after Result.Revision.
 type Loss struct {
-	// SourceRevision is the last that this node has seen there, and CurrentAt when the cluster last
-	// had all of the source. They are zero if the node has started since.
+	// SourceRevision is the last that a node has seen there, and CurrentAt when the cluster last
+	// had all of the source. They are zero if no node knows that, as after a restart.
 	SourceRevision kv.Revision `json:"source_revision,omitempty"`
 	CurrentAt      time.Time   `json:"current_at,omitzero"`
+	// Doubts are the obstacles to a promotion without force. More may be lost for each.
+	Doubts []string `json:"doubts,omitempty"`
 	// RaisedTo is the revision from which the cluster goes on.
 	RaisedTo kv.Revision `json:"raised_to"`
 }
@@ -59,7 +68,9 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 		err = s.checkRequest(r, req)
 	}
 	switch {
-	case err != nil || r.Mode == wire.ModePrimary:
+	case err != nil:
+	case r.Mode == wire.ModePrimary:
+		r, result.SourceFence, err = s.settleSource(ctx, r, req)
 	case req.Cancel:
 		r, err = s.cancel(ctx, r)
 	case req.Force:
@@ -68,26 +79,71 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 		err = s.examine(ctx, r, req, &result)
 	}
 	if err == nil && !req.DryRun && !req.Cancel {
+		joins := r.state() == kv.Promoting
 		r, err = s.awaitPromotion(ctx, r, req.Force)
+		if joins && errors.Is(err, errCalledOff) && s.known.Load().CalledOff != s.cancelCommand() {
+			return s.Promote(ctx, req) // that was an earlier command's promotion
+		}
 	}
 	if err != nil {
 		return Result{}, err
 	}
+	return s.complete(ctx, result, r, req)
+}
+
+// complete adds to a result what the record says after the request.
+func (s *Store) complete(
+	ctx context.Context, result Result, r *record, req Request,
+) (_ Result, err error) {
 	result.State, result.Source = r.state(), r.Source
 	result.Revision, result.PauseMillis = r.Last, r.PauseMillis
 	if r.Last == 0 {
 		result.Revision, err = s.await(ctx, 0)
 	}
-	if r.Forced || req.Force && req.DryRun && r.forwards() {
-		result.Loss = s.progress.loss(result.Revision)
+	switch {
+	case r.Forced || r.Loss != nil:
+		result.Loss = new(*cmp.Or(r.Loss, &Loss{})) // 0.3.0 stored none
+	case req.Force && r.forwards():
+		result.Loss = s.loss(r)
+	case req.DryRun && r.forwards():
+		result.Obstacles = s.verdict(r).Obstacles
+	}
+	if result.Loss != nil {
+		result.Loss.RaisedTo = result.Revision + ForcedBump
+	}
+	if result.SourceFence = cmp.Or(result.SourceFence, r.Left); r.state() == kv.Promoting {
+		result.SourceFence = kv.SourceUnknown
 	}
 	return result, err
 }
+
+// loss returns what the nodes know of the loss, if the promotion is forced now.
+func (s *Store) loss(r *record) *Loss {
+	now, o := s.cfg.Runtime.Now(), s.verdict(r)
+	loss := &Loss{Doubts: o.Obstacles}
+	if o.Loss != nil {
+		_, loss.SourceRevision = s.situation(r).revisions()
+		loss.CurrentAt = now.Add(-time.Duration(o.Loss.Seconds * float64(time.Second)))
+	}
+	return loss
+}
+
+var errCalledOff = kv.Invalid("the promotion was called off")
+
+func (s *Store) cancelCommand() string { return s.promoteCommand() + " --cancel" }
 
 func (s *Store) checkRequest(r *record, req Request) error {
 	switch {
 	case req.Cancel && (req.Force || req.DryRun):
 		return kv.Invalid("cancel goes with neither force nor a dry run")
+	case (req.Fence || req.SourceGone) &&
+		(req.Fence == req.SourceGone || req.Cancel || req.Force || req.DryRun):
+		return kv.Invalid("fence and source-gone go with no other option")
+	case (req.Fence || req.SourceGone) && r.Mode != wire.ModePrimary:
+		return kv.Invalid("the %s is not promoted: it is %s; if its source is lost, see %s --force",
+			s.noun(), r.state(), s.promoteCommand())
+	case req.Fence && !r.observes():
+		return kv.Invalid("the %s no longer has an old source", s.noun())
 	case req.ObserveSeconds < 0 || req.ObserveSeconds > observeMax.Seconds():
 		return kv.Invalid("the time to observe must be from 0 to %v", observeMax)
 	case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
@@ -112,7 +168,7 @@ func (s *Store) checkRequest(r *record, req Request) error {
 // proposed before it was killed.
 func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
 	for written := false; !written && r.forwards(); {
-		_, err = s.write(ctx, r.calledOff(s.promoteCommand()+" --cancel"))
+		_, err = s.write(ctx, r.calledOff(s.cancelCommand()))
 		if err != nil && !errors.Is(err, errSuperseded) {
 			return nil, err
 		}
@@ -126,8 +182,8 @@ func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
 		_, err = liftFences(ctx, source, r)
 	}
 	if err != nil {
-		err = fmt.Errorf("the promotion is called off, and the cluster lifts its fence when it "+
-			"can: %w", err)
+		err = fmt.Errorf("the promotion is called off, but the source may be fenced until the %s "+
+			"reaches it, or you run etcdctl alarm disarm there: %w", s.noun(), err)
 	}
 	return r, err
 }
@@ -158,8 +214,10 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 		case force && r.forwards():
 			next.Fence = cmp.Or(r.Fence, newFence(s.Standing().Cluster, s.cfg.Runtime.Random()))
 			next.Forced, next.Session, next.Generation = true, 0, r.Epoch+1
+			next.Loss = s.loss(r)
 		case slices.Contains(r.Lifted, fence):
-			return nil, kv.Invalid("the promotion was called off: %s", r.CalledOff)
+			return nil, fmt.Errorf("%w: %s; %s tells if the source may still be fenced",
+				errCalledOff, r.CalledOff, s.statusCommand())
 		case r.Generation != generation:
 			return nil, kv.Invalid("the %s is not promoted: it has started over, since %s; "+
 				"ask again when it follows", s.noun(), r.StartedOver)
@@ -167,7 +225,7 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 			return nil, kv.Invalid("the %s is not promoted: it is %s", s.noun(), r.state())
 		default:
 			fence = cmp.Or(r.Fence, fence)
-			next.Fence = fence
+			next.Fence, next.Deadline = fence, s.cfg.Runtime.Now().Add(promotionMax)
 		}
 		if next.Fence != r.Fence || next.Forced != r.Forced {
 			_, _ = s.write(ctx, next) // the next read shows the outcome
@@ -191,38 +249,49 @@ func (s *session) promote(ctx context.Context) error {
 		_, err = s.write(ctx, r.calledOff(err.Error()))
 	case err == nil:
 		// r is from before the fence, so this fails if the promotion was called off since.
-		next := *r
-		next.Mode, next.StartedOver = wire.ModePrimary, ""
+		next := s.promoted(r, kv.SourceFenced)
 		next.Last, next.PauseMillis = s.position, s.since(fencedAt).Milliseconds()
 		_, _, err = s.set(ctx, next)
 	}
 	return err
 }
 
+// promoted returns the record that ends the promotion of r.
+func (s *Store) promoted(r *record, source kv.SourceFence) record {
+	next := *r
+	next.Mode, next.StartedOver, next.Left = wire.ModePrimary, "", source
+	next.Stays = s.situation(r).settings()
+	return next
+}
+
 // drainSource returns once the source is fenced for r, and this cluster has all of it.
 func (s *session) drainSource(ctx context.Context, r *record) (fencedAt time.Time, err error) {
-	if _, err = liftFences(ctx, s.link, r); err == nil {
-		err = s.loadLeases(ctx)
-	}
-	if err == nil {
+	if err = s.loadLeases(ctx); err == nil {
 		err = s.reconcile(ctx) // so that little is left for the pause
 	}
+	if err != nil {
+		return fencedAt, err
+	}
+	stands, err := liftFences(ctx, s.link, r)
 	if err != nil {
 		return fencedAt, err
 	}
 	if now, err := s.read(ctx); err != nil || now.Fence != r.Fence { // it was called off meanwhile
 		return fencedAt, cmp.Or(err, errSuperseded)
 	}
+	if err := s.checkMayRaise(r.Fence); err != nil && !stands {
+		return fencedAt, err
+	}
 	fencedAt = s.cfg.Runtime.Now()
 	if err := raiseFence(ctx, s.link, r.Fence); err != nil {
 		return fencedAt, err
 	}
+	s.raised = r.Fence
 	if err := s.getRest(ctx); err != nil {
 		return fencedAt, err
 	}
-	stands, err := liftFences(ctx, s.link, r)
-	if err == nil && !stands {
-		err = kv.Invalid("somebody has disarmed the fence at the source")
+	if stands, err = liftFences(ctx, s.link, r); err == nil && !stands {
+		err = errDisarmed
 	}
 	return fencedAt, err
 }
@@ -261,34 +330,7 @@ func (d *driver) force(ctx context.Context, r *record) error {
 		err = s.compact(ctx, s.position)
 	}
 	if err == nil {
-		next.Mode, next.StartedOver = wire.ModePrimary, ""
-		_, _, err = d.set(ctx, next)
+		_, _, err = d.set(ctx, d.promoted(r, kv.SourceUnknown))
 	}
-	return err
-}
-
-// fenceReturned fences the source of a forced promotion if it runs again. A cluster at its address
-// that was restored from this one has higher revisions, and is left alone.
-func (d *driver) fenceReturned(ctx context.Context, r *record) error {
-	source, err := d.sourceFor(r)
-	if err != nil {
-		return err
-	}
-	head, down := source.Head(ctx, 0)
-	if down != nil {
-		return nil //nolint:nilerr // that is why the promotion was forced
-	}
-	if head.Cluster == r.Cluster && head.Revision < r.Last+ForcedBump {
-		// A Miruvor has room for one fence, and one that was called off may be half raised.
-		_, _ = liftFences(ctx, source, r)
-		if err := raiseFence(ctx, source, r.Fence); err != nil {
-			return fmt.Errorf("the old source runs again, and may take writes; stop it: %w", err)
-		}
-		d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
-			int64(head.Revision), "last_shared_revision", int64(r.Last))
-	}
-	next := *r
-	next.Forced = false
-	_, err = d.write(ctx, next)
 	return err
 }

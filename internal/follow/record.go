@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -40,12 +41,22 @@ type record struct {
 	Fence     fenceID   `json:"fence,omitempty"`
 	Lifted    []fenceID `json:"lifted,omitempty"`
 	CalledOff string    `json:"called_off,omitempty"`
+	// Deadline ends the promotion, by the clock of the node that has recorded it.
+	Deadline time.Time `json:"deadline,omitzero"`
+	// Lifting is set from a call-off until the source is seen without the fences of Lifted.
+	Lifting bool `json:"lifting,omitempty"`
 	// Forced is set from the start of a forced promotion until the source is fenced.
 	Forced bool `json:"forced,omitempty"`
 	// Last is the last revision of the source before the promotion, PauseMillis how long the fence
 	// held writes.
 	Last        kv.Revision `json:"last,omitempty"`
 	PauseMillis int64       `json:"pause_ms,omitempty"`
+	// Loss is what was known when the promotion was forced.
+	Loss *Loss `json:"loss,omitempty"`
+	// Left is what was last seen of a primary's old source.
+	Left kv.SourceFence `json:"left,omitempty"`
+	// Stays has the endpoints that may stay in the settings of a primary.
+	Stays []string `json:"stays,omitempty"`
 }
 
 func (r *record) state() kv.FollowState {
@@ -73,10 +84,14 @@ const liftedMax = 16
 func (r *record) calledOff(why string) record {
 	next := *r
 	if r.state() == kv.Promoting {
-		next.Lifted = append(slices.Clone(r.Lifted[max(len(r.Lifted)-liftedMax, 0):]), r.Fence)
+		next.Lifted, next.Lifting = r.liftedWithFence(), true
 		next.Fence, next.CalledOff = 0, why
 	}
 	return next
+}
+
+func (r *record) liftedWithFence() []fenceID {
+	return append(slices.Clone(r.Lifted[max(len(r.Lifted)-liftedMax, 0):]), r.Fence)
 }
 
 // errSuperseded means that somebody else has changed the record.
@@ -92,7 +107,8 @@ func (s *Store) current(ctx context.Context) (*record, error) {
 }
 
 // read reads the record linearizably.
-func (s *Store) read(ctx context.Context) (*record, error) {
+func (s *Store) read(ctx context.Context) (r *record, _ error) {
+	defer func(began time.Time) { s.noteQuiet(r, began) }(s.cfg.Runtime.Now())
 	req, known := wire.Follow{Op: wire.FollowGet}, s.known.Load()
 	if known != nil {
 		req.Epoch = known.Epoch
@@ -143,7 +159,7 @@ func (s *Store) changed(before, r *record) {
 
 // write replaces the record of which next is a changed copy. It returns errSuperseded.
 func (s *Store) write(ctx context.Context, next record) (*record, error) {
-	if next.Mode == wire.ModePrimary && !next.Forced {
+	if next.Mode == wire.ModePrimary && !next.observes() {
 		next.Access, next.Named = nil, 0
 	}
 	next.Nonce = s.cfg.Runtime.Random()
@@ -151,6 +167,7 @@ func (s *Store) write(ctx context.Context, next record) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
+	began := s.cfg.Runtime.Now()
 	resp, err := s.persist(ctx, wire.Follow{
 		Op:        wire.FollowSet,
 		ModeState: wire.ModeState{Mode: next.Mode, Epoch: next.Epoch + 1, Data: data},
@@ -159,7 +176,7 @@ func (s *Store) write(ctx context.Context, next record) (*record, error) {
 		return nil, err
 	}
 	r, err := s.learn(resp.ModeState)
-	if err == nil && r.Nonce != next.Nonce {
+	if s.noteQuiet(r, began); err == nil && r.Nonce != next.Nonce {
 		return nil, errSuperseded
 	}
 	return r, err

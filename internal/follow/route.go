@@ -106,9 +106,6 @@ func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause 
 	return nil
 }
 
-// isNew reports whether the cluster is to follow, and has not begun.
-func (s *Store) isNew(epoch uint64) bool { return epoch == 0 && len(s.cfg.Endpoints) > 0 }
-
 func (s *Store) since(t time.Time) time.Duration { return s.cfg.Runtime.Now().Sub(t) }
 
 // link is the source, as of a record.

@@ -20,52 +20,31 @@ const (
 )
 
 // Run does the node's part in following until ctx ends, or a tenant is idle. It returns early, with
-// kv.ErrInvalid, if the node is to follow but its cluster is not new.
+// kv.ErrInvalid, if the node is to follow but its cluster can't.
 func (s *Store) Run(ctx context.Context) error {
-	if err := s.begin(ctx); err != nil {
-		return err
-	}
-	driving, stop := context.WithCancel(ctx)
-	defer stop()
-	loops := []func(){func() { s.drive(ctx); stop() }, func() { s.measureLag(driving) }}
-	if s.tenant == nil {
-		loops = append(loops, func() { s.mirrorUsers(ctx) })
-	}
-	if s.cfg.Runtime.Parallel(loops...); ctx.Err() != nil {
-		s.clients.stop()
-	}
-	return nil
-}
-
-// begin reads the record, and writes the first one of a follower.
-func (s *Store) begin(ctx context.Context) error {
-	for {
-		r, err := s.read(ctx)
-		if err == nil && s.isNew(r.Epoch) {
-			if err = s.checkNew(ctx); err == nil {
-				_, err = s.write(ctx, record{Mode: wire.ModeCopying, Source: s.cfg.Endpoints})
-			}
-		}
-		if errors.Is(err, kv.ErrInvalid) {
-			// Another node may have been first, and copied keys already.
-			if r, unknown := s.read(ctx); unknown == nil && r.Epoch == 0 {
-				return fmt.Errorf("--follow: %w", err)
-			}
-		}
-		if err == nil || !s.cfg.Runtime.Sleep(ctx, stepPause) {
+	for _, err := s.read(ctx); err != nil; _, err = s.read(ctx) {
+		if !s.cfg.Runtime.Sleep(ctx, stepPause) {
+			s.clients.stop()
 			return nil
 		}
 	}
-}
-
-func (s *Store) checkNew(ctx context.Context) error {
-	resp, err := s.Node.Range(ctx, kv.RangeRequest{CountOnly: true})
-	if err == nil && resp.Revision > kv.FirstRevision {
-		return kv.Invalid("this %s is at revision %d, and only a new one can follow; %s", s.noun(),
-			int64(resp.Revision), s.either("start it with empty data directories, or without "+
-				"--follow", "delete it first"))
+	driving, stop := context.WithCancel(ctx)
+	defer stop()
+	var refusal error
+	begin := func() {
+		if refusal = s.begin(driving); refusal != nil {
+			stop()
+		}
 	}
-	return err
+	loops := []func(){func() { s.drive(driving); stop() }, func() { s.measureLag(driving) }}
+	if s.tenant == nil {
+		loops = append(loops, func() { s.mirrorUsers(driving) })
+		loops = append(loops, begin, func() { s.endWatches(driving) })
+	}
+	if s.cfg.Runtime.Parallel(loops...); ctx.Err() != nil || refusal != nil {
+		s.clients.stop()
+	}
+	return refusal
 }
 
 // leads reports whether this node leads the system shard, and so takes the steps.
@@ -85,6 +64,9 @@ type driver struct {
 	// promotion is the fence that it first saw at promotionAt.
 	promotion   fenceID
 	promotionAt time.Time
+	// raised is the last fence that it has seen standing.
+	raised       fenceID
+	fencedLeases fencedLeases
 	// copyAt is the earliest time for another copy. Snapshots are a load for the source.
 	copyAt time.Time
 	// needs is how many bytes of the quota the last snapshot needed.
@@ -120,28 +102,23 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 		if _, err = d.push(ctx, r); err == nil {
 			d.pushed = r.Epoch
 		}
-	case r.Mode == wire.ModePrimary && r.Forced:
-		err = d.fenceReturned(ctx, r)
+	case r.observes():
+		err = d.observe(ctx, r)
 	case r.Staged > 0:
 		err = d.finishStaged(ctx, r)
 	case r.Forced:
 		err = d.force(ctx, r)
 	case d.isOverdue(r):
-		why := fmt.Sprintf("it did not finish within %v: %s", promotionMax, d.status(r).Problem)
+		why := fmt.Sprintf("it did not finish within %v", promotionMax)
+		if problem := d.status(r).Problem; problem != "" {
+			why += ": " + problem
+		}
 		_, err = d.write(ctx, r.calledOff(why))
-	case !r.Mode.TakesWrites() && len(d.endpoints(r)) > 0:
+	case len(d.endpoints(r)) == 0:
+	case r.state() == kv.Fenced:
+		err = d.followSuccessor(ctx, r)
+	case r.Mode.Replays():
 		err = d.runSession(ctx, r)
 	}
 	return err
-}
-
-// promotionMax is the time after which a promotion is called off, since nobody may be able to
-// write meanwhile.
-const promotionMax = 30 * time.Second
-
-func (d *driver) isOverdue(r *record) bool {
-	if d.promotion != r.Fence {
-		d.promotion, d.promotionAt = r.Fence, d.cfg.Runtime.Now()
-	}
-	return r.state() == kv.Promoting && !r.Forced && d.since(d.promotionAt) > promotionMax
 }

@@ -201,10 +201,10 @@ func (s *session) poll(ctx context.Context) error {
 func (s *session) publish(ctx context.Context, overtaken bool) error {
 	st, err := s.storage(ctx)
 	next, full := *s.link.record, st.Bytes > st.QuotaBytes
-	if err != nil || next.Overtaken == overtaken && next.Full == full {
+	if err != nil || next.Overtaken == overtaken && next.Full == full && !next.Lifting {
 		return err
 	}
-	next.Overtaken, next.Full = overtaken, full
+	next.Overtaken, next.Full, next.Lifting = overtaken, full, false
 	if _, err := s.write(ctx, next); err != nil {
 		return err
 	}

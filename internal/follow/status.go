@@ -15,12 +15,16 @@ import (
 )
 
 // task is one of the loops of Run. A status has the problem of the first that has one.
+// Facts has them by their numbers, so new ones go last.
 type task int
 
 const (
 	taskReplay task = iota
 	taskLag
 	taskUsers
+	taskBegin
+	// taskCheck finds what stops only a promotion.
+	taskCheck
 	tasks
 )
 
@@ -33,6 +37,13 @@ type progress struct {
 	// currentAt is the last time from which the cluster has all of the source. behindAt is the
 	// first after that at which the source was asked, zero if it was not.
 	currentAt, behindAt time.Time
+	// generation, seesSource and renewed are for Facts.
+	generation uint64
+	seesSource bool
+	renewed    int
+	// heard has the facts of the other nodes, as of heardAt.
+	heard   []Facts
+	heardAt time.Time
 }
 
 func (p *progress) update(change func()) {
@@ -45,10 +56,14 @@ func (p *progress) copied(done, total int64) {
 	p.update(func() { p.status.CopiedBytes, p.status.TotalBytes = done, total })
 }
 
-func (p *progress) loss(last kv.Revision) *Loss {
+// beginMeasuring forgets what was measured in another history.
+func (p *progress) beginMeasuring(generation uint64, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return &Loss{p.status.SourceRevision, p.currentAt, last + ForcedBump}
+	if p.behindAt = cmp.Or(p.behindAt, now); p.generation != generation {
+		p.generation, p.currentAt = generation, time.Time{}
+		p.status.Revision, p.status.SourceRevision = 0, 0
+	}
 }
 
 // report records the outcome of a task's last step, and logs problems now and then.
@@ -70,32 +85,46 @@ func (s *Store) report(t task, err error) {
 
 // measureLag measures how long the source's current revision takes to arrive, on every node.
 func (s *Store) measureLag(ctx context.Context) {
-	p := &s.progress
+	p, checks := &s.progress, checker{Store: s}
 	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
 		s.closeUnused()
 		if !r.forwards() {
-			p.update(func() { p.behindAt, p.problems[taskLag] = time.Time{}, "" })
+			p.update(func() {
+				p.currentAt, p.behindAt = time.Time{}, time.Time{}
+				p.problems[taskLag], p.problems[taskCheck] = "", ""
+			})
 			continue
 		}
-		p.update(func() { p.behindAt = cmp.Or(p.behindAt, began) })
+		p.beginMeasuring(r.Generation, began)
 		err := s.awaitHead(ctx, r)
+		// Equal revisions prove nothing while the histories or the users may differ.
+		isSound := s.situation(r).problem(taskReplay, taskUsers) == ""
 		p.update(func() {
 			if err == nil {
-				p.status.LagSeconds = s.since(began).Seconds()
-				p.currentAt, p.behindAt = began, time.Time{}
+				p.status.LagSeconds, p.behindAt = s.since(began).Seconds(), time.Time{}
+			}
+			if err == nil && isSound {
+				p.currentAt = began
 			}
 		})
 		if ctx.Err() == nil && s.known.Load().forwards() {
 			s.report(taskLag, err)
 		}
+		if err == nil {
+			checks.check(ctx, r)
+		}
 	}
 }
 
-// awaitHead is catchUp that records both revisions.
+// awaitHead is catchUp that records both revisions. Its read of the record needs a quorum, and
+// lets isInTime date the next promotion.
 func (s *Store) awaitHead(ctx context.Context, r *record) error {
 	p := &s.progress
+	if _, err := s.read(ctx); err != nil {
+		return err
+	}
 	position, err := s.await(ctx, 0)
 	if err != nil {
 		return err
@@ -113,10 +142,11 @@ func (s *Store) awaitHead(ctx context.Context, r *record) error {
 	if head < position {
 		return errDiverged
 	}
-	if _, err = s.await(ctx, head); err == nil {
-		p.update(func() { p.status.Revision = head })
+	if position, err = s.await(ctx, head); err != nil || position < head {
+		return cmp.Or(err, errSuperseded)
 	}
-	return err
+	p.update(func() { p.status.Revision = head })
+	return nil
 }
 
 // status returns nil for a primary that has no source.
@@ -126,7 +156,6 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	}
 	p, st := &s.progress, kv.FollowStatus{Revision: r.Last}
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if r.forwards() {
 		st = p.status
 		if !p.behindAt.IsZero() {
@@ -137,11 +166,17 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 		st.SourceCluster, st.Strays = r.Cluster, p.status.Strays
 	}
 	st.CopiedBytes, st.TotalBytes = p.status.CopiedBytes, p.status.TotalBytes
+	p.mu.Unlock()
 	st.State, st.Source, st.StartedOver = r.state(), r.Source, r.StartedOver
 	if s.cfg.Kept != nil {
 		st.Kept = s.cfg.Kept()
 	}
-	if st.Problem = cmp.Or(p.problems[:]...); r.Full && r.forwards() {
+	all := s.situation(r)
+	st.SourceFence, st.SourceRenewals = all.sourceFence(), all.sourceRenewals()
+	if r.Mode.Replays() {
+		st.Verdict, st.CalledOff = s.verdict(r), r.CalledOff
+	}
+	if st.Problem = all.problem(taskReplay, taskLag, taskUsers); r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
 	}
 	return &st
@@ -167,7 +202,10 @@ func (s *Store) CompleteStatus(st *kv.Status) {
 		return
 	}
 	st.Ready, st.Waiting = false, "the copy of the source"
+	own, _ := s.Facts()
 	switch f := st.Follow; {
+	case own.Problems[taskBegin] != "":
+		st.Waiting = "an answer of the source: " + own.Problems[taskBegin]
 	case f == nil:
 	case f.Problem != "":
 		st.Waiting += ": " + f.Problem
@@ -192,7 +230,10 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (s *Store) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCollect(s, to) }
+func (s *Store) Describe(to chan<- *prometheus.Desc) {
+	prometheus.DescribeByCollect(s, to)
+	clusterGauges.Describe(to)
+}
 
 // Collect implements prometheus.Collector.
 func (s *Store) Collect(to chan<- prometheus.Metric) {
@@ -205,4 +246,5 @@ func (s *Store) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, st.LagSeconds)
 	to <- prometheus.MustNewConstMetric(copiedMetric, prometheus.GaugeValue, copied)
 	to <- prometheus.MustNewConstMetric(forwardedMetric, prometheus.CounterValue, float64(total))
+	clusterGauges.Collect(to, st)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -22,6 +23,10 @@ type Store struct {
 	cfg Config
 	// known is the latest record that the node has read, nil before the first.
 	known atomic.Pointer[record]
+	// quietAt is a time at which no promotion was under way, nil if the node knows none.
+	quietAt atomic.Pointer[time.Time]
+	// setting is undecided, obeyed or ignored.
+	setting atomic.Int32
 
 	// tenant is nil for a cluster.
 	tenant *tenant
@@ -32,6 +37,7 @@ type Store struct {
 
 	streams   streams
 	forwarded forwarded
+	renewals  renewals
 	progress  progress
 }
 
@@ -47,6 +53,9 @@ func New(n Node, cfg Config) *Store {
 // Range implements kv.Store. A fenced cluster refuses to read the current keys, since the cluster
 // that has taken over may have changed them.
 func (s *Store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if asksLineage(&req) {
+		return s.tellLineage(ctx)
+	}
 	if req.Serializable {
 		return s.rangeLocal(ctx, req)
 	}
@@ -197,6 +206,9 @@ func (s *Store) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, er
 		return s.Node.LeaseKeepAlive(ctx, id)
 	}, func(l link) (kv.Lease, error) {
 		lease, err := l.LeaseKeepAlive(ctx, id)
+		if err == nil {
+			s.renewals.add(lease, s.cfg.Runtime.Now())
+		}
 		return lease, l.confirm(ctx, err)
 	})
 }

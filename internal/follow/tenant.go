@@ -117,10 +117,13 @@ func (s *Store) Begin(ctx context.Context, to Address) error {
 }
 
 // SetSource gives a tenant that follows other endpoints or credentials. A fenced tenant then
-// follows the one that has fenced it.
+// follows the one that has fenced it. So does a primary from which another has taken over.
 func (s *Store) SetSource(ctx context.Context, to Address) error {
+	if err := s.yieldTo(ctx, to); err != nil {
+		return err
+	}
 	return s.setSource(ctx, to, func(next *record) error {
-		if next.Mode == wire.ModePrimary && !next.Forced {
+		if next.Mode == wire.ModePrimary && !next.observes() {
 			return kv.Invalid("the tenant serves by itself; only a new or a fenced one can begin " +
 				"to follow: see miruvor tenant create --follow")
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 // Watch implements kv.Store. The node serves it, so it goes on across a promotion. It ends with
-// kv.ErrStopped where the history breaks off, and its client has to ask again.
+// kv.ErrStopped where the history breaks off, and its client has to ask again. It ends with
+// kv.ErrFenced once another cluster has taken over.
 func (s *Store) Watch(ctx context.Context) (kv.WatchStream, error) {
 	inner, err := s.Node.Watch(ctx)
 	if err != nil {
@@ -28,6 +29,10 @@ type stream struct {
 	opened atomic.Pointer[record]
 	// last is the highest revision of a response.
 	last kv.Revision
+	// waiting is set during Next. idlePolls counts the polls behind a fence that have found it so,
+	// since its last event.
+	waiting   atomic.Bool
+	idlePolls atomic.Int32
 }
 
 func (w *stream) Add(req kv.WatchRequest) (kv.WatchID, error) {
@@ -57,8 +62,9 @@ func (w *stream) open(r *record) error {
 			return err
 		}
 	}
-	if w.opened.CompareAndSwap(nil, r) {
-		w.store.streams.add(w)
+	if s := w.store; w.opened.CompareAndSwap(nil, r) && s.streams.add(w) &&
+		s.tenant != nil && s.cfg.Go != nil {
+		s.cfg.Go(s.endWatches)
 	}
 	if w.opened.Load().Generation != w.store.known.Load().Generation {
 		w.Close()
@@ -68,7 +74,15 @@ func (w *stream) open(r *record) error {
 }
 
 func (w *stream) Next(ctx context.Context) (kv.WatchResponse, error) {
+	w.waiting.Store(true)
 	resp, err := w.WatchStream.Next(ctx)
+	w.waiting.Store(false)
+	switch idle := w.idlePolls.Load(); {
+	case idle >= idlePollsMax:
+		return kv.WatchResponse{}, kv.ErrFenced
+	case idle > 0 && len(resp.Events) > 0:
+		w.idlePolls.Store(0)
+	}
 	opened := w.opened.Load()
 	if err != nil || opened == nil {
 		return resp, err
@@ -103,15 +117,20 @@ type streams struct {
 	mu sync.Mutex
 	// open has the function that ends the wait for each one's context.
 	open map[*stream]func() bool
+	// polled means that endWatches runs.
+	polled bool
 }
 
-func (all *streams) add(w *stream) {
+// add reports whether a tenant has to start endWatches.
+func (all *streams) add(w *stream) (start bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.open == nil {
 		all.open = map[*stream]func() bool{}
 	}
 	all.open[w] = context.AfterFunc(w.ctx, func() { all.remove(w) })
+	start, all.polled = !all.polled, true
+	return start
 }
 
 func (all *streams) remove(w *stream) {
@@ -128,6 +147,47 @@ func (all *streams) closeBefore(generation uint64) {
 	defer all.mu.Unlock()
 	for w := range all.open {
 		if w.opened.Load().Generation < generation {
+			w.WatchStream.Close()
+		}
+	}
+}
+
+// idlePollsMax lets a watch behind a fence deliver what it has left, which the follower that is
+// being promoted needs. It also outlasts a fence that is soon lifted.
+const idlePollsMax = 4
+
+// endWatches ends the watches that would miss the writes of a cluster that has taken over. For a
+// tenant it returns when none is open.
+func (s *Store) endWatches(ctx context.Context) {
+	for wasLeft := false; s.cfg.Runtime.Sleep(ctx, pollPause); {
+		if s.tenant != nil && !s.streams.keepPolling() {
+			return
+		}
+		_, _ = s.refresh(ctx) // without a quorum, the last record counts
+		r := s.known.Load()
+		isLeft := r.Mode == wire.ModeFenced || r.forwards() && r.Overtaken
+		if isLeft || wasLeft {
+			s.streams.closeIdle(isLeft)
+		}
+		wasLeft = isLeft
+	}
+}
+
+func (all *streams) keepPolling() bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.polled = len(all.open) > 0
+	return all.polled
+}
+
+// closeIdle counts a poll behind a fence, or forgets the count.
+func (all *streams) closeIdle(isLeft bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for w := range all.open {
+		if !isLeft {
+			w.idlePolls.Store(0)
+		} else if w.waiting.Load() && w.idlePolls.Add(1) >= idlePollsMax {
 			w.WatchStream.Close()
 		}
 	}

@@ -40,8 +40,51 @@ type FollowStatus struct {
 	Kept []string `json:"kept,omitempty"`
 	// Problem says why it does not advance.
 	Problem string `json:"problem,omitempty"`
+	// Verdict is set until it is promoted. CalledOff says why the last promotion failed.
+	Verdict   *Verdict `json:"verdict,omitempty"`
+	CalledOff string   `json:"called_off,omitempty"`
+	// SourceFence is set if a promotion may have fenced the source. SourceRenewals counts the
+	// leases that clients still renew there.
+	SourceFence    SourceFence `json:"source_fence,omitempty"`
+	SourceRenewals int         `json:"source_renewals,omitempty"`
 }
 
 // SourceField is the number of a fixed64 field that Miruvor adds to etcd's call Status. If the
 // request has it, a follower answers with its SourceCluster. Unlike a header, it passes grpc-proxy.
 const SourceField = 50_000
+
+// Verdict says whether a follower could be promoted now, and what that would lose.
+type Verdict struct {
+	// Promotable means that a promotion would lose nothing. Otherwise there are Obstacles.
+	Promotable bool     `json:"promotable"`
+	Obstacles  []string `json:"obstacles,omitempty"`
+	// Forceable means that it could be promoted without its source. Loss is nil if it is unknown.
+	Forceable bool       `json:"forceable"`
+	Loss      *LossBound `json:"loss,omitempty"`
+}
+
+// LossBound is what a forced promotion would lose: at most the writes of the last Seconds, and at
+// least so many Revisions.
+type LossBound struct {
+	Seconds   float64 `json:"seconds"`
+	Revisions int64   `json:"revisions"`
+}
+
+// SourceFence is what a cluster knows of its source since a promotion began.
+type SourceFence string
+
+// The cluster looks at its old source until that follows it, or is gone.
+const (
+	// SourceFenced: it refuses writes.
+	SourceFenced SourceFence = "fenced"
+	// SourceWasFenced: it does not answer, and refused writes when it last did.
+	SourceWasFenced SourceFence = "was_fenced"
+	// SourceUnknown: it may be fenced, or take writes.
+	SourceUnknown SourceFence = "unknown"
+	// SourceWritable: it takes writes, and so does this cluster.
+	SourceWritable SourceFence = "writable"
+	// SourceFollows: it has become a standby of this cluster.
+	SourceFollows SourceFence = "follows"
+	// SourceGone: the operator has said so.
+	SourceGone SourceFence = "gone"
+)

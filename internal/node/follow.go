@@ -6,6 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
@@ -51,4 +52,12 @@ func (n *Node) forgetRevisions() {
 func (s *store) forgetAnswers() {
 	s.written.Forget(s.written.Get())
 	s.answered.Forget(s.answered.Get())
+}
+
+// RestoredAt returns the revision of the backup from which the node has started, or 0.
+func (n *Node) RestoredAt() kv.Revision {
+	if restored := n.dir.Desc.Restored; restored != nil {
+		return restored.Revision
+	}
+	return 0
 }

@@ -64,9 +64,12 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 	registry.MustRegister(store, tenants)
 	s.node.Answer(forwardedTopic, tenants.answerForwarded)
 	s.node.Answer(followingTopic, tenants.answerReports)
+	s.node.Answer(factsTopic, tenants.answerFacts)
+	s.node.Answer(renewedTopic, tenants.answerRenewed)
 	s.node.OnStatus(store.CompleteStatus)
 	var running sync.WaitGroup
 	running.Go(tenants.run)
+	running.Go(tenants.exchangeFacts)
 	running.Go(func() { kept.run(ctx) })
 	running.Go(func() {
 		if err := store.Run(ctx); err != nil {
@@ -112,6 +115,10 @@ func (s *Server) followConfig(
 		source.Temp, source.Guard = snapshotDir(&c.Node), to.Guard
 		return etcdclient.New(source)
 	}
+	if id == kv.DefaultTenant {
+		cfg.Layout = s.layout
+	}
+	cfg.Renewed = func(ctx context.Context) []kv.LeaseID { return s.askRenewed(ctx, id) }
 	cfg.Forwarded = func(ctx context.Context, after kv.Revision) []kv.Revision {
 		return s.askForwarded(ctx, id, after)
 	}

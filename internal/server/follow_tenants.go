@@ -145,12 +145,14 @@ var (
 	tenantLagMetric = prometheus.NewDesc("miruvor_tenant_follow_lag_seconds",
 		"How far a tenant is behind its source. It grows while the source is unreachable.",
 		[]string{"tenant", "shard"}, nil)
+	tenantGauges = follow.NewGauges("miruvor_tenant_follow_", "tenant", "shard")
 )
 
 // Describe implements prometheus.Collector.
 func (all *tenantStores) Describe(to chan<- *prometheus.Desc) {
 	to <- tenantStateMetric
 	to <- tenantLagMetric
+	tenantGauges.Describe(to)
 }
 
 // Collect implements prometheus.Collector. It leaves out tenants without a replica here that has a
@@ -167,5 +169,6 @@ func (all *tenantStores) Collect(to chan<- prometheus.Metric) {
 			t.Name(), shard, string(st.State))
 		to <- prometheus.MustNewConstMetric(tenantLagMetric, prometheus.GaugeValue, st.LagSeconds,
 			t.Name(), shard)
+		tenantGauges.Collect(to, st, t.Name(), shard)
 	}
 }

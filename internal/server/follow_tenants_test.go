@@ -176,7 +176,7 @@ func TestRefusedSources(t *testing.T) {
 	wantRefusal(t, err, kv.ErrInvalid, "serves by itself")
 
 	h.stop()
-	wantRefusal(t, h.follows(standby).launch(), kv.ErrInvalid, "with tenants")
+	wantRefusal(t, h.follows(newCluster(t, "c").start()).launch(), kv.ErrInvalid, "only a new one")
 }
 
 func TestForwardedWritesCountAsBytes(t *testing.T) {

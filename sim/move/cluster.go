@@ -94,8 +94,9 @@ func (c *cluster) start(n *sim.Node) {
 	w, p := c.w, &process{w: c.w, cluster: c, node: n, life: new(life), tenant: c.tenant}
 	cfg := follow.Config{
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
-		Log:  slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
-		Dial: func(follow.Address) (follow.Source, error) { return &source{w: w, from: c}, nil },
+		Log:     slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
+		Renewed: func(context.Context) []kv.LeaseID { return nil },
+		Dial:    func(follow.Address) (follow.Source, error) { return &source{w: w, from: c}, nil },
 		Save: func(context.Context, follow.Keep) (string, error) {
 			c.saves++
 			return "a file", nil
@@ -107,7 +108,7 @@ func (c *cluster) start(n *sim.Node) {
 		p.store = follow.New(p, cfg)
 	} else {
 		if c.source != nil {
-			cfg.Endpoints = []string{c.source.name}
+			cfg.Endpoints = c.source.address().Endpoints
 		}
 		p.store = follow.New(p, cfg)
 		w.spawn(p, func() { w.failf("%v stops: %v", p, p.store.Run(w.ctx)) })

@@ -313,6 +313,7 @@ func (w *world) finish() {
 		return err
 	})
 	w.load.judge()
+	w.primary.insist(follow.Request{SourceGone: true})
 	w.primary.awaitIdle()
 	w.primary.Heal()
 	w.primary.CompareReplicas()

@@ -29,6 +29,8 @@ type process struct {
 	// heard is the mode of the cluster's tenant, and loops counts the runs of its store.
 	heard worker.TenantMode
 	loops int
+	// streams counts those of Watch that are open.
+	streams int
 	// copies is follow.Config.Copies.
 	copies chan struct{}
 }

@@ -104,6 +104,10 @@ func (s *source) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespon
 	return repeatable(s, func(f kv.Tenant) (kv.RangeResponse, error) { return f.Range(ctx, req) })
 }
 
+func (s *source) Peek(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	return s.Range(ctx, req)
+}
+
 func (s *source) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	return once(s, func(f kv.Tenant) (kv.TxnResponse, error) { return f.Txn(ctx, req) })
 }

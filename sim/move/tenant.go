@@ -48,7 +48,10 @@ func (c *cluster) createTenant() {
 	c.hidden = false
 }
 
-func (c *cluster) address() follow.Address { return follow.Address{Endpoints: []string{c.name}} }
+// address stays the same when the cluster is restored.
+func (c *cluster) address() follow.Address {
+	return follow.Address{Endpoints: []string{c.name[:1]}}
+}
 
 // hasOneShard reports whether the cluster or tenant can follow.
 func (c *cluster) hasOneShard() bool { return c.tenant.IsTenant() || len(c.Shards()) == 2 }
@@ -62,10 +65,10 @@ func (w *world) setSource(c *cluster) {
 	}
 }
 
-// awaitIdle waits until nothing runs for a tenant that was promoted.
+// awaitIdle waits until nothing runs for a tenant that was promoted, but the loop for its watches.
 func (c *cluster) awaitIdle() {
 	c.w.eventually("the end of the loops", func() error {
-		runs := func(p *process) bool { return p.loops > 0 }
+		runs := func(p *process) bool { return p.loops > min(p.streams, 1) }
 		return errorUnless(!slices.ContainsFunc(c.processes, runs), "they run in %s", c.name)
 	})
 }

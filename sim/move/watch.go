@@ -26,9 +26,11 @@ func (p *process) Watch(context.Context) (kv.WatchStream, error) {
 func (s *hubStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	w, hub := s.p.w, s.p.node.WatchIn(s.p.tenant, s, req)
 	s.hub, s.begun = hub, false
+	s.p.streams++
 	w.spawn(s.p, func() { // not in Close, which package follow calls in the order of a map
 		w.await(forever, func() bool { return s.closed })
 		hub.Close()
+		s.p.streams--
 	})
 	if w.await(forever, func() bool { return s.begun || s.closed }); s.closed {
 		return 0, kv.ErrStopped

@@ -127,7 +127,7 @@ func (ch *channel) checkAnswer(req, reply any, before kv.Revision) error {
 	switch resp := reply.(type) {
 	case *pb.RangeResponse:
 		rev := revisionOf(resp.Header)
-		if ch.highest.Raise(rev); rev < before && req.(*pb.RangeRequest).Revision == 0 {
+		if ch.highest.Raise(rev); 0 < rev && rev < before && req.(*pb.RangeRequest).Revision == 0 {
 			ch.switched.Store(true)
 		}
 		return ch.checkCluster(resp.Header)

@@ -51,6 +51,19 @@ func (c *Client) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespon
 	return *rangeResponse(&req, resp), err
 }
 
+// Peek implements follow.Source.
+func (c *Client) Peek(ctx context.Context, req kv.RangeRequest) (_ kv.RangeResponse, err error) {
+	var resp *pb.RangeResponse
+	read := unary[pb.RangeResponse]("KV/Range", rangeRequest(&req))
+	for _, ch := range c.surveys.latest().channels {
+		unchecked := &channel{member: ch.member, conn: ch.conn}
+		if resp, err = try(ctx, unchecked, quickRead, read); err == nil {
+			break
+		}
+	}
+	return *rangeResponse(&req, resp), err
+}
+
 // Txn implements follow.Source.
 func (c *Client) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	p := write

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -49,13 +50,17 @@ Run it again to see the outcome. (To promote a learner, see miruvor node promote
 	flags := cmd.Flags()
 	c.timeout, flags.Lookup("timeout").DefValue = promoteTimeout, promoteTimeout.String()
 	flags.BoolVar(&c.request.DryRun, "dry-run", false,
-		"only compare, and look for clients that still write to the source")
+		"only compare, and look for clients that still use the source")
 	flags.DurationVar(&c.observe, "observe", follow.ObserveDefault,
 		"how long --dry-run looks for them")
 	flags.BoolVar(&c.request.Force, "force", false,
 		"the source is lost: give up its last writes, and make every\nwatcher list again")
 	flags.BoolVar(&c.request.Cancel, "cancel", false,
 		"call off a promotion that has not finished, and lift its fence")
+	flags.BoolVar(&c.request.Fence, "fence", false,
+		"after a promotion: fence the old source again")
+	flags.BoolVar(&c.request.SourceGone, "source-gone", false,
+		"after a promotion: the old source is stopped for good,\nso stop watching its fence")
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }
@@ -66,7 +71,8 @@ func (c *promoteCommand) run(cmd *cobra.Command, args []string) error {
 		result, err := c.ask(ctx, client, args)
 		switch {
 		case errors.Is(err, kv.ErrUncertain) && !c.request.DryRun:
-			return fmt.Errorf("%w; run the command again to finish it, or to see the outcome", err)
+			return fmt.Errorf("%w; the source may be fenced. Run the command again to finish it, "+
+				"or to see the outcome", err)
 		case err != nil:
 			return err
 		case c.output.Value == term.OutputJSON:
@@ -104,24 +110,74 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 			"makes them fail. Among the keys:", w.Direct, w.Direct+w.Forwarded, w.Seconds)
 		fmt.Fprintln(out, "  "+strings.Join(w.Keys, "\n  "))
 	}
+	for _, line := range describeClients(r.Clients) {
+		say("%s", line)
+	}
+	for _, obstacle := range r.Obstacles {
+		say("! %s", obstacle)
+	}
 	if r.Loss != nil {
 		say("%s", describeLoss(r))
+		for _, doubt := range r.Loss.Doubts {
+			say("! %s", doubt)
+		}
 	}
-	switch source := strings.Join(r.Source, ", "); {
+	switch {
 	case r.State != kv.Primary:
 		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))
 	case r.Loss != nil:
 		say("promoted: the revision is raised to %d and compacted, so every watcher lists again",
 			int64(r.Loss.RaisedTo))
-		say("Keep the old source (%s) stopped. If it returns, it takes writes until this cluster "+
-			"reaches and fences it.", source)
 	default:
 		say("promoted after revision %d; writes were held for %d ms", int64(r.Revision),
 			r.PauseMillis)
-		say("Now stop the old source (%s), or delete it if it is a tenant. It is fenced by an "+
-			"alarm CORRUPT, but an etcd still serves old reads and renews leases. Do not disarm "+
-			"that alarm. A Miruvor can instead become the standby, with --follow.", source)
 	}
+	if text := describeFence(r); text != "" {
+		say("%s", text)
+	}
+}
+
+func describeClients(c *follow.Clients) (lines []string) {
+	if c == nil {
+		return nil
+	}
+	if c.Renewed > 0 {
+		lines = append(lines, fmt.Sprintf("! somebody still renews %s at the source directly. "+
+			"A fenced etcd allows that, so a lock would get two holders. Among the IDs: %s",
+			counted(int64(c.Renewed), "lease"), strings.Join(c.IDs, ", ")))
+	}
+	if others := c.Leases - c.Renewed; others > 0 {
+		lines = append(lines, fmt.Sprintf("not renewed through this cluster: %s. If a client "+
+			"renews one at the source, it ends here unnoticed", counted(int64(others), "lease")))
+	}
+	switch {
+	case c.Watches == nil:
+		lines = append(lines, "whether somebody watches at the source is unknown")
+	case *c.Watches > 0:
+		lines = append(lines, fmt.Sprintf("! watches of clients or other standbys at the source: "+
+			"%d. They get no events after a promotion", *c.Watches))
+	}
+	return lines
+}
+
+func describeFence(r *follow.Result) string {
+	source := strings.Join(r.Source, ", ")
+	switch {
+	case r.State != kv.Primary:
+	case r.SourceFence == kv.SourceWritable:
+		return fmt.Sprintf("! the old source (%s) takes writes again. Stop it, or repeat this "+
+			"command with --fence.", source)
+	case r.SourceFence == kv.SourceUnknown, r.SourceFence == "" && r.Loss != nil:
+		return fmt.Sprintf("The old source (%s) may take writes. Keep it stopped, or start it "+
+			"with --follow as the standby. If it is gone for good, say so with --source-gone.",
+			source)
+	case r.SourceFence == kv.SourceFenced, r.SourceFence == "": // from a server before 0.4.0
+		return fmt.Sprintf("Now stop the old source (%s), or delete it if it is a tenant, and "+
+			"say so with --source-gone. It is fenced by an alarm CORRUPT, but an etcd still "+
+			"serves old reads and renews leases. Do not disarm that alarm. A Miruvor can instead "+
+			"become the standby, with --follow.", source)
+	}
+	return overview.FenceText(&kv.FollowStatus{State: r.State, SourceFence: r.SourceFence})
 }
 
 func describeLoss(r *follow.Result) string {
@@ -132,7 +188,7 @@ func describeLoss(r *follow.Result) string {
 	}
 	text += ", and its last changes of leases and users"
 	if at := r.Loss.CurrentAt; !at.IsZero() {
-		text += ". Every write from before " + at.UTC().Format(time.DateTime) + " UTC is here"
+		return text + ". The copy was last current at " + at.UTC().Format(time.DateTime) + " UTC"
 	}
-	return text
+	return text + ". How far the copy was behind is unknown"
 }

@@ -66,13 +66,13 @@ func followFields(f *kv.FollowStatus) (fields []term.Field) {
 	if f == nil {
 		return nil
 	}
-	for _, field := range [][2]string{
+	for _, field := range append([][2]string{
 		{"source", overview.SourceText(f)},
 		{"started over", f.StartedOver},
 		{"problem", f.Problem},
 		{"not used", strings.Join(f.Strays, "; ")},
 		{"earlier keys", strings.Join(f.Kept, ", ")},
-	} {
+	}, overview.PromotionFields(f)...) {
 		if field[1] != "" {
 			fields = append(fields, term.Field{field[0], term.Printable([]byte(field[1]))})
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -58,7 +59,9 @@ func printTenant(out io.Writer, t kvjson.Tenant) error {
 // tenantState returns the state of a tenant, and its alarms.
 func tenantState(t *kvjson.Tenant) string {
 	words := append([]string{t.State}, t.Alarms...)
-	if t.Follow != nil && t.Follow.Problem != "" {
+	if f := t.Follow; f != nil && (f.Problem != "" || f.SourceFence == kv.SourceWritable ||
+		f.SourceRenewals > 0 ||
+		f.State == kv.Following && f.Verdict != nil && !f.Verdict.Promotable) {
 		words = append(words, "PROBLEM")
 	}
 	return strings.Join(words, ",")

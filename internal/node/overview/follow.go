@@ -26,6 +26,13 @@ func MergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
 	m.CopiedBytes, m.TotalBytes = max(a.CopiedBytes, b.CopiedBytes), max(a.TotalBytes, b.TotalBytes)
 	m.LagSeconds, m.Problem = max(a.LagSeconds, b.LagSeconds), cmp.Or(a.Problem, b.Problem)
 	m.Kept = slices.Concat(a.Kept, b.Kept)
+	m.SourceRenewals = max(a.SourceRenewals, b.SourceRenewals)
+	if a.State == b.State && (a.Verdict == nil || b.Verdict != nil && a.Verdict.Promotable) {
+		m.Verdict = b.Verdict
+	}
+	if a.SourceFence == "" || b.SourceFence == kv.SourceWritable {
+		m.SourceFence = b.SourceFence
+	}
 	return &m
 }
 
@@ -50,6 +57,7 @@ func (t *View) diagnoseFollow() {
 		t.advise("Check the source, and --follow on every node. If the source is lost, see " +
 			"miruvor promote --help.")
 	}
+	t.diagnosePromotion(f)
 }
 
 // FollowText returns lines about the source, or "" if the cluster has none.
@@ -59,6 +67,9 @@ func (t *View) FollowText() string {
 		return ""
 	}
 	lines := []string{SourceText(f)}
+	for _, field := range PromotionFields(f) {
+		lines = append(lines, field[0]+": "+field[1])
+	}
 	if f.StartedOver != "" {
 		lines = append(lines, "started over: "+f.StartedOver)
 	}

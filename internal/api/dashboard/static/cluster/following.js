@@ -12,21 +12,45 @@ const states = {
   fenced: ['bad', 'Another cluster has taken over. This one takes no writes.'],
 }
 
+/** @type {Record<string, string>} */
+const fences = {
+  fenced: 'fenced',
+  was_fenced: 'fenced when it last answered',
+  unknown: 'may be fenced, or take writes',
+  writable: 'takes writes again',
+  follows: 'a standby',
+  gone: 'gone',
+}
+
+/** @param {import('./types.js').Follow['verdict']} verdict */
+function forcedLoss(verdict) {
+  if (!verdict?.forceable) return ''
+  return verdict.loss ? `at most the last ${duration(Math.ceil(verdict.loss.seconds))}` : 'unknown'
+}
+
 /** @param {import('./types.js').Follow} follow */
 export function following(follow) {
   const { state, lag_seconds: lag = 0, copied_bytes: copied = 0, total_bytes: total } = follow
   const [tone, meaning] = states[state] ?? ['plain', '']
+  const { verdict, source_fence: fence = '', source_renewals: renewals } = follow
+  const problems = verdict?.obstacles ?? (follow.problem ? [follow.problem] : [])
+  const isStuck = state === 'following' && problems.length > 0
+  const isBad = follow.problem || isStuck || fence === 'writable' || renewals
   const facts = Object.entries({
     Source: follow.source?.join(', '),
     Revision: follow.revision,
     'Revision of the source': follow.source_revision,
     Lag: state === 'following' && (lag < 120 ? latency(lag * 1000) : duration(lag)),
     Copied: state === 'copying' && size(copied) + (total ? ` of ${size(total)}` : ''),
+    'Could be promoted now': verdict && (verdict.promotable ? 'yes' : 'no'),
+    'Loss if forced': forcedLoss(verdict),
+    'State of the source': fences[fence],
+    'Leases renewed at the source': renewals,
   }).filter(([, value]) => value)
   return element(
     'section',
     { class: 'card', 'aria-label': 'Following' },
-    toolbar(element('h2', {}, 'Following'), badge(follow.problem ? 'bad' : tone, state)),
+    toolbar(element('h2', {}, 'Following'), badge(isBad ? 'bad' : tone, state)),
     note(meaning),
     element(
       'dl',
@@ -37,8 +61,7 @@ export function following(follow) {
     ),
     state === 'copying' &&
       element('progress', { 'aria-label': 'Copied', max: total, value: total && copied }),
-    follow.strays && notice('warn', `Not used: ${follow.strays.join('; ')}`),
-    follow.problem && notice('warn', follow.problem),
+    problems.map((problem) => notice('warn', problem)),
     follow.started_over && note(`It last started over because: ${follow.started_over}`),
     follow.kept && note(`Earlier keys are in ${follow.kept.join(', ')}.`),
   )

@@ -94,6 +94,10 @@
  * @property {number} [total_bytes]
  * @property {string} [started_over]
  * @property {string[]} [kept]
+ * @property {{promotable: boolean, obstacles?: string[], forceable: boolean,
+ *   loss?: {seconds: number, revisions: number}}} [verdict]
+ * @property {string} [source_fence]
+ * @property {number} [source_renewals]
  * @property {string} [problem]
  */
 

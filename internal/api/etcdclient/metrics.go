@@ -1,0 +1,61 @@
+package etcdclient
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/follow"
+)
+
+const metricsBytesMax = 16 << 20
+
+var _ follow.Metered = (*Client)(nil)
+
+// Metrics implements follow.Metered. It sends no password, and follows no redirect.
+func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
+	defer cancel()
+	transport := &http.Transport{TLSClientConfig: c.options.TLS.Clone(), DisableKeepAlives: true}
+	for _, endpoint := range c.options.Endpoints {
+		if err := addMetrics(ctx, &sum, transport, endpoint); err != nil {
+			return sum, fmt.Errorf("metrics of %s: %w", endpoint, err)
+		}
+	}
+	return sum, nil
+}
+
+func addMetrics(ctx context.Context, sum *follow.Metrics, by *http.Transport, of string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, of+"/metrics", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := by.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("status %s", resp.Status)
+	}
+	isMiruvor, hasFence := false, false
+	lines := bufio.NewScanner(io.LimitReader(resp.Body, metricsBytesMax))
+	for lines.Scan() {
+		name, value, _ := strings.Cut(lines.Text(), " ")
+		isMiruvor = isMiruvor || strings.HasPrefix(name, "miruvor_")
+		hasFence = hasFence || strings.HasPrefix(name, "miruvor_follow_")
+		if name == "etcd_debugging_mvcc_watcher_total" {
+			watches, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				return err
+			}
+			sum.Watches += int(watches)
+		}
+	}
+	sum.IgnoresFence = sum.IgnoresFence || isMiruvor && !hasFence && lines.Err() == nil
+	return lines.Err()
+}

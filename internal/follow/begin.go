@@ -1,0 +1,182 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// How far a node with Config.Endpoints has come in begin.
+const (
+	undecided int32 = iota
+	// obeyed: the cluster is no primary, or has not been one since the node started.
+	obeyed
+	// ignored: the setting is left over, and the cluster serves by itself.
+	ignored
+)
+
+// isNew reports whether the cluster may have to follow, and has not begun. It serves no client.
+func (s *Store) isNew(epoch uint64) bool {
+	if len(s.cfg.Endpoints) == 0 {
+		return false
+	}
+	setting := s.setting.Load()
+	if setting == undecided {
+		mode, _ := s.Mode()
+		return epoch == 0 || mode == wire.ModePrimary
+	}
+	return setting == obeyed && epoch == 0
+}
+
+// begin finds out what Config.Endpoints ask of a primary:
+//
+//	it is empty                                    it follows
+//	they lead to its successor                     it fences itself, and follows
+//	they lead to a follower, or a fenced cluster   it serves
+//	they are from before its promotion             it serves
+//	they do not answer                             it waits, unless it has just been restored
+//	they lead to another primary                   kv.ErrInvalid
+//
+// It goes on asking until they answer.
+func (s *Store) begin(ctx context.Context) error {
+	for len(s.cfg.Endpoints) > 0 {
+		err := s.applySetting(ctx)
+		if errors.Is(err, kv.ErrInvalid) {
+			// Another node may have been first, and copied keys already.
+			if r, unknown := s.read(ctx); unknown == nil && r.Mode == wire.ModePrimary {
+				return fmt.Errorf("--follow: %w", err)
+			}
+		}
+		pause, problem := stepPause, err
+		if s.setting.Load() == ignored {
+			pause, problem = 2*pollPause, nil
+		}
+		if !errors.Is(problem, errUnanswered) {
+			problem = nil
+		}
+		if s.report(taskBegin, problem); err == nil || !s.cfg.Runtime.Sleep(ctx, pause) {
+			break
+		}
+	}
+	return nil
+}
+
+var errUnanswered = errors.New("this cluster has keys, and serves no client until --follow " +
+	"tells whether another has taken over; if none has, start it without --follow")
+
+func (s *Store) applySetting(ctx context.Context) error {
+	r, err := s.read(ctx)
+	switch {
+	case err != nil:
+		return err
+	case r.Mode != wire.ModePrimary:
+		s.setting.Store(obeyed)
+		return nil
+	case s.setting.Load() == ignored && (r.Left == kv.SourceGone || len(r.Stays) == 0):
+		return nil
+	}
+	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: lineageKey, CountOnly: true})
+	if err != nil {
+		return err
+	}
+	if r.Epoch > 0 || own.Revision > kv.FirstRevision || s.layout().HasTenants {
+		return s.askEndpoints(ctx, r, own.Revision)
+	}
+	if _, err = s.write(ctx, record{Mode: wire.ModeCopying, Source: s.cfg.Endpoints}); err == nil {
+		s.setting.Store(obeyed)
+	}
+	return err
+}
+
+// askEndpoints applies the setting to a primary that has data up to a revision.
+func (s *Store) askEndpoints(ctx context.Context, r *record, at kv.Revision) error {
+	stays := r.letsStay(s.cfg.Endpoints)
+	other, silence := s.meet(ctx, Address{Endpoints: s.cfg.Endpoints})
+	if silence != nil {
+		silence = fmt.Errorf("%w: %s", errUnanswered, silence.Error())
+	}
+	switch {
+	case silence == nil && other.succeeds(r, at, !stays):
+		err := s.stepDown(ctx, r, other.Fence)
+		if err == nil {
+			s.setting.Store(obeyed)
+		}
+		return err
+	case stays:
+	case other.isFollower(), other.isFenced, silence != nil && s.isAsRestored(ctx):
+		next := *r
+		next.Stays = union(r.Stays, s.cfg.Endpoints)
+		if _, err := s.write(ctx, next); err != nil {
+			return err
+		}
+	case silence != nil:
+		return silence
+	default:
+		return s.errNotNew(at)
+	}
+	if s.setting.Swap(ignored) != ignored {
+		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
+	}
+	return silence
+}
+
+// isAsRestored reports whether the cluster has no key that is newer than its backup.
+func (s *Store) isAsRestored(ctx context.Context) bool {
+	at := s.layout().RestoredAt
+	isNewer := func(pair kv.KeyValue) bool { return pair.ModRevision > at }
+	for req := (kv.RangeRequest{KeysOnly: true, BytesMax: pageBytes}); at > 0; {
+		page, err := s.Node.Range(ctx, req)
+		if err != nil || slices.ContainsFunc(page.KVs, isNewer) {
+			break
+		}
+		if !page.More {
+			return true
+		}
+		req.Start = kv.PointRange(page.KVs[len(page.KVs)-1].Key).End
+	}
+	return false
+}
+
+// letsStay reports whether endpoints were in the settings when the cluster became a primary.
+// Releases before 0.4.0 did not record all of them.
+func (r *record) letsStay(endpoints []string) bool {
+	return len(r.Source) > 0 && len(r.Stays) == 0 ||
+		slices.ContainsFunc(endpoints, func(e string) bool { return slices.Contains(r.Stays, e) })
+}
+
+// settings returns the endpoints that any node has in its settings.
+func (s situation) settings() (all []string) {
+	for i := range s.nodes {
+		all = append(all, s.nodes[i].Endpoints...)
+	}
+	return union(all, s.record.Source)
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+func (s *Store) layout() Layout {
+	if s.cfg.Layout == nil {
+		return Layout{}
+	}
+	return s.cfg.Layout()
+}
+
+func (s *Store) checkNew(ctx context.Context) error {
+	resp, err := s.Node.Range(ctx, kv.RangeRequest{CountOnly: true})
+	if err == nil && resp.Revision > kv.FirstRevision {
+		return s.errNotNew(resp.Revision)
+	}
+	return err
+}
+
+func (s *Store) errNotNew(at kv.Revision) error {
+	return kv.Invalid("this %s has data, at revision %d, and only a new one can follow a source "+
+		"that has not taken over from it; %s", s.noun(), int64(at), s.either("start it with "+
+		"empty data directories, or without --follow", "delete it first"))
+}

@@ -1,0 +1,76 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// checkPause is the time between two looks for what would stop a promotion, but not the replay.
+	checkPause = 5 * time.Second
+	// metricsPause is that for the source's metrics, which are long.
+	metricsPause = time.Minute
+)
+
+// checker looks for such obstacles on the leader.
+type checker struct {
+	*Store
+	checkedAt, metricsAt time.Time
+	ignoresFence         bool
+}
+
+// check reports them, if it is time for that.
+func (c *checker) check(ctx context.Context, r *record) {
+	switch {
+	case r.state() != kv.Following || !c.leads():
+		c.report(taskCheck, nil)
+	case c.since(c.checkedAt) >= checkPause:
+		err := c.checkAlarms(ctx)
+		if err == nil {
+			err = c.checkFenceable(ctx, r)
+		}
+		if c.report(taskCheck, err); !isTransient(err) {
+			c.checkedAt = c.cfg.Runtime.Now()
+		}
+	}
+}
+
+func (c *checker) checkAlarms(ctx context.Context) error {
+	alarms, err := c.Node.Alarms(ctx)
+	if len(alarms) > 0 {
+		return fmt.Errorf("this %s has the alarm %v", c.noun(), alarms[0].Kind)
+	}
+	return err
+}
+
+func (c *checker) checkFenceable(ctx context.Context, r *record) error {
+	source, err := c.sourceFor(r)
+	if err != nil {
+		return err
+	}
+	switch theirs, err := askLineage(ctx, source.Range); {
+	case err != nil:
+		return err
+	case theirs.isFollower():
+		return fmt.Errorf("the source can't be fenced: %w", errFollowsThird)
+	case theirs.State != "":
+		c.ignoresFence = false
+	case c.since(c.metricsAt) >= metricsPause:
+		m, _ := metricsOf(ctx, source) // it need not serve them
+		c.ignoresFence, c.metricsAt = m.IgnoresFence, c.cfg.Runtime.Now()
+	}
+	if c.ignoresFence {
+		return errIgnoresFence
+	}
+	alarms, err := source.Alarms(ctx)
+	for _, a := range alarms {
+		if a.Kind == kv.AlarmCorrupt && fenceOf(a) == 0 {
+			return fmt.Errorf("the source has the alarm %v for its member %x, so the copy may "+
+				"be wrong", a.Kind, uint64(a.Node))
+		}
+	}
+	return err
+}

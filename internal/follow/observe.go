@@ -1,0 +1,136 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// observes reports whether r is a primary's that still looks at its old source.
+func (r *record) observes() bool {
+	return r.Mode == wire.ModePrimary &&
+		(r.Forced || r.Left == kv.SourceFenced || r.Left == kv.SourceWritable)
+}
+
+// observe records what has become of the old source. It fences that only once, after a forced
+// promotion. A fence that is gone later was disarmed, perhaps to go back.
+func (d *driver) observe(ctx context.Context, r *record) error {
+	source, err := d.sourceFor(r)
+	if err != nil {
+		return err
+	}
+	found, head, unseen := d.lookAt(ctx, source, r)
+	// With a lower revision it was restored, or is a new cluster with the same ID.
+	if found == kv.SourceWritable && r.Forced && head.Revision >= r.Last {
+		if err = d.fenceOld(ctx, source, r); err == nil {
+			found = kv.SourceFenced
+			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
+				int64(head.Revision), "last_shared_revision", int64(r.Last))
+		}
+	}
+	renewed := 0
+	if found == kv.SourceFenced {
+		renewed = d.renewedBehindFence(ctx, source)
+	}
+	d.progress.update(func() { d.progress.seesSource, d.progress.renewed = unseen == nil, renewed })
+	if unseen != nil || found == r.Left {
+		return err
+	}
+	if found == kv.SourceWritable {
+		d.cfg.Log.Error("the old source takes writes", "its_revision", int64(head.Revision))
+	}
+	next := r.left(found)
+	next.Forced = err != nil
+	_, unrecorded := d.write(ctx, next)
+	return errors.Join(err, unrecorded)
+}
+
+// left returns r with what is now known of the old source.
+func (r *record) left(as kv.SourceFence) record {
+	next := *r
+	next.Left, next.Forced = as, false
+	return next
+}
+
+// lookAt returns an error unless the old source answers at its address.
+func (s *Store) lookAt(
+	ctx context.Context, source Source, r *record,
+) (_ kv.SourceFence, head Head, _ error) {
+	alarms, err := source.Alarms(ctx)
+	if err != nil { // it may follow under another ID, as after a recovery
+		if theirs, _ := askLineage(ctx, source.Peek); theirs.follows(s.Standing().Cluster) {
+			return kv.SourceFollows, head, nil
+		}
+		return "", head, err
+	}
+	if slices.Contains(alarms, r.Fence.alarm()) && !r.Forced { // else it may be half raised
+		return kv.SourceFenced, head, nil
+	}
+	// It drops the fence when it begins to follow, so this is asked second.
+	theirs, err := askLineage(ctx, source.Range)
+	switch {
+	case err != nil:
+		return "", head, err
+	case theirs.follows(s.Standing().Cluster):
+		return kv.SourceFollows, head, nil
+	}
+	switch head, err = source.Head(ctx, 0); {
+	case err != nil:
+		return "", head, err
+	case head.Cluster != r.Cluster, theirs.State == kv.Primary && theirs.Fence == r.Fence,
+		r.Forced && head.Revision >= r.Last+ForcedBump: // it was restored from this cluster
+		return "", head, kv.Invalid("the old source's address leads to cluster %v", head.Cluster)
+	}
+	return kv.SourceWritable, head, nil
+}
+
+// fenceOld fences the old source of a primary, unless r is outdated.
+func (s *Store) fenceOld(ctx context.Context, source Source, r *record) error {
+	// A Miruvor has room for one fence, and one that was called off may be half raised.
+	_, _ = liftFences(ctx, source, r)
+	switch now, err := s.read(ctx); {
+	case err != nil:
+		return err
+	case !now.observes() || now.Fence != r.Fence:
+		return errSuperseded
+	}
+	if err := raiseFence(ctx, source, r.Fence); err != nil {
+		return fmt.Errorf("the old source runs, and may take writes; stop it: %w", err)
+	}
+	return nil
+}
+
+// settleSource answers a request to a cluster that is promoted already. It returns the next record,
+// and what the old source does now.
+func (s *Store) settleSource(
+	ctx context.Context, r *record, req Request,
+) (_ *record, found kv.SourceFence, _ error) {
+	if !r.observes() {
+		return r, r.Left, nil
+	}
+	source, err := s.sourceFor(r)
+	if err == nil && !req.SourceGone {
+		found, _, err = s.lookAt(ctx, source, r)
+	}
+	switch {
+	case req.SourceGone:
+		found, err = kv.SourceGone, nil
+	case !req.Fence && err != nil:
+		return r, situation{record: r}.sourceFence(), nil
+	case !req.Fence:
+		return r, found, nil
+	case found == kv.SourceWritable:
+		found, err = kv.SourceFenced, s.fenceOld(ctx, source, r)
+	}
+	for fence := r.Fence; err == nil && r.observes() && r.Fence == fence && r.Left != found; {
+		if _, err = s.write(ctx, r.left(found)); errors.Is(err, errSuperseded) { // by the leader
+			err = nil
+		}
+		r = s.known.Load()
+	}
+	return r, found, err
+}

@@ -1,0 +1,122 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// counterpart is the cluster that a primary is told to follow.
+type counterpart struct {
+	lineage
+	isFenced bool
+	// descends means that it was promoted from this cluster.
+	descends bool
+}
+
+// meet asks a cluster how it is related to this one.
+func (s *Store) meet(ctx context.Context, to Address) (c counterpart, _ error) {
+	source, err := s.cfg.Dial(to)
+	if err != nil {
+		return c, err
+	}
+	defer source.Close()
+	// A follower of this cluster answers nothing else until this node serves.
+	if c.lineage, err = askLineage(ctx, source.Peek); err != nil || c.isFollower() {
+		return c, err
+	}
+	if c.lineage, err = askLineage(ctx, source.Range); err != nil {
+		return c, err
+	}
+	alarms, err := source.Alarms(ctx)
+	c.isFenced = slices.ContainsFunc(alarms, func(a kv.Alarm) bool { return fenceOf(a) != 0 })
+	if c.descends = c.Source == s.Standing().Cluster; err == nil && !c.descends && c.RaisedTo > 0 {
+		c.descends, err = s.sharesVersion(ctx, source)
+	}
+	return c, err
+}
+
+// sharesVersion reports whether one of the first keys is the same on both sides, with its value
+// and revisions. That shows a common history after a recovery or a restore has changed the ID.
+func (s *Store) sharesVersion(ctx context.Context, source Source) (bool, error) {
+	own, err := s.Node.Range(ctx, kv.RangeRequest{Limit: batchWrites, BytesMax: pageBytes})
+	if err != nil || len(own.KVs) == 0 {
+		return false, err
+	}
+	keys := kv.Range{Start: own.KVs[0].Key, End: kv.PointRange(own.KVs[len(own.KVs)-1].Key).End}
+	theirs, err := source.Range(ctx, kv.RangeRequest{Range: keys, Limit: batchWrites})
+	return slices.ContainsFunc(own.KVs, func(a kv.KeyValue) bool {
+		return slices.ContainsFunc(theirs.KVs, func(b kv.KeyValue) bool { return same(a, b) })
+	}), err
+}
+
+// succeeds reports whether c has taken over from a primary that is at a revision. If its fence was
+// disarmed here, the operator has gone back, and has to ask anew.
+func (c counterpart) succeeds(r *record, at kv.Revision, asked bool) bool {
+	switch {
+	case c.State != kv.Primary || !c.descends:
+		return false
+	case slices.Contains(r.Lifted, c.Fence):
+		return asked
+	}
+	return at < c.RaisedTo // else this cluster has taken over from c since
+}
+
+// stepDown raises a successor's fence here. A session then saves the keys, and follows.
+func (s *Store) stepDown(ctx context.Context, r *record, f fenceID) error {
+	s.cfg.Log.Warn("another cluster has taken over, so this one becomes its standby")
+	return s.fenceSelf(ctx, r, f)
+}
+
+// yieldTo lets a primary step down if an address leads to its successor.
+func (s *Store) yieldTo(ctx context.Context, to Address) error {
+	r, err := s.read(ctx)
+	if err != nil || r.Mode != wire.ModePrimary {
+		return err
+	}
+	at, err := s.await(ctx, 0)
+	if err != nil {
+		return err
+	}
+	switch other, err := s.meet(ctx, to); {
+	case err != nil:
+		return kv.Invalid("can't follow: %v", err)
+	case other.succeeds(r, at, true):
+		return s.stepDown(ctx, r, other.Fence)
+	}
+	return nil
+}
+
+// followSuccessor is the step of a fenced cluster that has a source.
+func (d *driver) followSuccessor(ctx context.Context, r *record) error {
+	if r.Mode == wire.ModeFenced && !d.layout().HasSplit {
+		return d.runSession(ctx, r)
+	}
+	if r.StartedOver != "" {
+		return fmt.Errorf("%s. Move the data directories of all nodes aside, and start them again",
+			r.StartedOver)
+	}
+	source, err := d.sourceFor(r)
+	if err != nil {
+		return err
+	}
+	switch other, err := askLineage(ctx, source.Range); {
+	case err != nil:
+		return err
+	case other.State != kv.Primary || other.Fence != r.Fence:
+		return errNotSuccessor
+	case r.Mode == wire.ModeDraining: // stepDown was interrupted
+		return d.fenceSelf(ctx, r, r.Fence)
+	}
+	name, err := d.cfg.Save(ctx, KeepAlways)
+	if err != nil {
+		return fmt.Errorf("save the keys: %w", err)
+	}
+	next := *r
+	next.StartedOver = "a cluster that has split follows only if empty; its keys are in " + name
+	_, err = d.write(ctx, next)
+	return err
+}
