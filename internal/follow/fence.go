@@ -14,16 +14,13 @@ import (
 // fenceID names a fence: an alarm CORRUPT for a member that does not exist. etcd applies no write
 // while it has such an alarm, and Miruvor takes it as the request to do the same.
 //
-//	fenceMagic, 16 bits | the follower's cluster ID, lowest 24 bits | random, 24 bits
+//	kv.FenceMagic, 16 bits | the follower's cluster ID, lowest 24 bits | random, 24 bits
 type fenceID uint64
 
-const (
-	fenceMagic = 0xfe4c
-	fenceField = 1<<24 - 1
-)
+const fenceField = 1<<24 - 1
 
 func newFence(of kv.ClusterID, random uint64) fenceID {
-	return fenceID(fenceMagic<<48 | uint64(of)&fenceField<<24 | random&fenceField)
+	return fenceID(kv.FenceMagic<<48 | uint64(of)&fenceField<<24 | random&fenceField)
 }
 
 func (f fenceID) isOf(c kv.ClusterID) bool { return f == newFence(c, uint64(f)) }
@@ -32,7 +29,7 @@ func (f fenceID) alarm() kv.Alarm { return kv.Alarm{Node: kv.NodeID(f), Kind: kv
 
 // fenceOf returns the fence that an alarm is, or 0.
 func fenceOf(a kv.Alarm) fenceID {
-	if a.Kind != kv.AlarmCorrupt || a.Node>>48 != fenceMagic {
+	if !a.IsFence() {
 		return 0
 	}
 	return fenceID(a.Node)

@@ -49,6 +49,12 @@ type Alarm struct {
 	Kind AlarmKind `json:"kind"`
 }
 
+// FenceMagic is the highest 16 bits of the node in a fence.
+const FenceMagic = 0xfe4c
+
+// IsFence reports whether a promotion has raised the alarm, to stop the writes of its source.
+func (a Alarm) IsFence() bool { return a.Kind == AlarmCorrupt && a.Node>>48 == FenceMagic }
+
 // Compare orders alarms by node, then by kind.
 func (a Alarm) Compare(b Alarm) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))

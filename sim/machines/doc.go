@@ -11,6 +11,7 @@
 //	cluster     what the operator means to run, and the writes that it has acknowledged
 //	procedures  found, grow, remove, lose disks, cut the power, restore, upgrade, run a twin
 //	takeover.go a founding on the data of a stopped etcd
+//	etcddata.go what its members have, and damage to that
 //
 // A run fails unless:
 //
@@ -19,5 +20,6 @@
 //  3. No node with data stops, unless it was removed or a restore is under way.
 //  4. A cluster that was founded anew stops once a node of the earlier one runs.
 //  5. A removed node without --join does not become a member again.
-//  6. A cluster that takes over from etcd has every entry that etcd has committed.
+//  6. A cluster that takes over from etcd has every entry that etcd has committed, and not the
+//     data of a damaged minority.
 package machines

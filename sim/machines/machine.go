@@ -31,6 +31,8 @@ type machine struct {
 	process  *process
 	on       bool
 	cutUntil time.Duration
+	// damage is that of its data of etcd.
+	damage damage
 }
 
 // flags are the settings in which the nodes of a cluster differ.

@@ -58,7 +58,7 @@ func TestTakeoverSeeds(t *testing.T) {
 		}
 	}
 	t.Log(reached)
-	for _, name := range []string{"a majority takes over", "etcd goes on"} {
+	for _, name := range []string{"a majority takes over", "etcd goes on", "damage is outvoted"} {
 		if reached[name] == 0 && *seedsFlag >= 60 {
 			t.Errorf("no seed reaches %q", name)
 		}

@@ -16,6 +16,7 @@ func (c *cluster) takeOver() bool {
 	c.size, c.joinsToo = pick(c.world, []int{1, 2, 3, 3, 3, 4, 5}), false
 	c.replicas = 5 // see isEtcds
 	committed := c.killEtcd()
+	c.damageEtcd()
 	order := shuffled(c.world, c.members)
 	if c.size > 1 && c.chance(0.1) {
 		c.startEmptyBeside(order[0], order[1:])
@@ -67,6 +68,7 @@ func (c *cluster) killEtcd() lifecycle.EtcdPosition {
 			at.Term, at.Index = at.Term-1, at.Index+5
 		}
 		own.Self.Position, c.members[i].disk.etcd = at, own
+		own.Data = etcdData(at)
 	}
 	return committed
 }
@@ -101,11 +103,13 @@ func (c *cluster) resumeEtcd(term uint64) bool {
 		m.switchOff()
 		own := *m.disk.etcd
 		own.Self.Position, m.disk.etcd = lifecycle.EtcdPosition{Term: term, Index: 200}, &own
+		own.Data = etcdData(own.Self.Position)
 	}
 	return true
 }
 
-// checkSource fails the run if a node serves without an entry that etcd has committed.
+// checkSource fails the run if a node serves without an entry that etcd has committed, or
+// serves damaged data.
 func (c *cluster) checkSource(committed lifecycle.EtcdPosition) {
 	for _, m := range c.members {
 		if t := m.disk.takeover; m.process.serves() {
@@ -113,6 +117,7 @@ func (c *cluster) checkSource(committed lifecycle.EtcdPosition) {
 			if at := source.Position; at.Term < committed.Term || at.Index < committed.Index {
 				c.failf("%v serves %+v, but etcd has committed %+v", m, at, committed)
 			}
+			c.checkSound(m, t)
 		}
 	}
 }
@@ -121,8 +126,9 @@ func (c *cluster) checkSource(committed lifecycle.EtcdPosition) {
 func (p *process) elect(e *lifecycle.Election, last lifecycle.ElectionStep) {
 	answers := map[string]lifecycle.EtcdAnswer{}
 	for _, address := range last.Ask {
-		answers[address] = p.askAboutEtcd(address)
+		answers[address] = p.askAboutEtcd(address, last.Spans)
 	}
+	e.Own = *p.etcdState(last.Spans)
 	p.later(p.delay(), func() {
 		switch step := e.Next(p.clock(), answers); {
 		case last.Takeover != nil && step.Confirms(last):
@@ -137,7 +143,7 @@ func (p *process) elect(e *lifecycle.Election, last lifecycle.ElectionStep) {
 	})
 }
 
-func (p *process) askAboutEtcd(address string) lifecycle.EtcdAnswer {
+func (p *process) askAboutEtcd(address string, spans []lifecycle.EtcdSpan) lifecycle.EtcdAnswer {
 	if other := p.at(address); other != nil && other.disk.takeover != nil {
 		founded := other.state().Founding.Exists()
 		return lifecycle.EtcdAnswer{Takeover: other.disk.takeover, Founded: founded}
@@ -145,7 +151,7 @@ func (p *process) askAboutEtcd(address string) lifecycle.EtcdAnswer {
 	for _, m := range p.machines {
 		if m.address == address && m.process.runs() && m.disk.etcd != nil &&
 			p.now >= max(p.cutUntil, m.cutUntil) {
-			return lifecycle.EtcdAnswer{State: m.disk.etcd}
+			return lifecycle.EtcdAnswer{State: m.etcdState(spans)}
 		}
 	}
 	return lifecycle.EtcdAnswer{Err: errNoAnswer}

@@ -1,5 +1,5 @@
 // Package etcddir reads the data directory of a stopped member of etcd 3.4 to 3.7, and makes a
-// snapshot of it. It never changes the directory.
+// snapshot and hashes of it. It never changes the directory.
 //
 //	member/snap/db       the database, which may lack the last writes
 //	member/snap/*.snap   the members at some index; before 3.6 those in the database may be wrong
@@ -72,8 +72,8 @@ func (d *Dir) read(member, logDir string) error {
 		return nil
 	}
 	at := &d.State.Self.Position
-	sum, err := d.db.verify()
-	at.Revision, at.RestoredAt = sum.Revision, d.db.info.ModTime().UnixNano()
+	err := d.db.verify()
+	at.Revision, at.RestoredAt = d.db.revision, d.db.info.ModTime().UnixNano()
 	return err
 }
 
@@ -108,7 +108,7 @@ func (d *Dir) Unapplied() int { return len(d.log.after(d.db.index)) }
 // Export writes a snapshot with all entries of the log applied, and does not sync it. That includes
 // those which the member does not know to be committed: a leader may have acknowledged them.
 func (d *Dir) Export(to *os.File) error {
-	if _, err := d.db.verify(); err != nil { // bbolt would crash on a damaged file
+	if err := d.db.verify(); err != nil { // bbolt would crash on a damaged file
 		return err
 	}
 	if _, err := io.Copy(to, io.NewSectionReader(d.db.file, 0, d.db.bolt.Bytes())); err != nil {
@@ -137,6 +137,8 @@ type database struct {
 	index, term uint64
 	// hasMembers is true if its members are right, as they are from etcd 3.6 on.
 	hasMembers bool
+	// revision is set by verify.
+	revision kv.Revision
 }
 
 func (d *Dir) openDatabase(path string) (err error) {
@@ -168,6 +170,8 @@ func (d *Dir) openDatabase(path string) (err error) {
 	return err
 }
 
-func (db *database) verify() (etcdfile.Summary, error) {
-	return etcdfile.Read(db.file.Name(), db.file, etcdfile.Sink{})
+func (db *database) verify() error {
+	sum, err := etcdfile.Read(db.file.Name(), db.file, etcdfile.Sink{})
+	db.revision = sum.Revision
+	return err
 }

@@ -72,6 +72,23 @@ func (l *raftLog) reconcile(appliedTerm, applied uint64) lifecycle.EtcdPosition 
 	return at
 }
 
+// lastChange returns the index of the last entry up to the member's position that may be a change
+// of some kind. Any entry that the log lacks may be one.
+func (l *raftLog) lastChange(
+	at lifecycle.EtcdPosition, changes func(*etcdserverpb.InternalRaftRequest) bool,
+) uint64 {
+	n := len(l.entries)
+	if n == 0 || l.entries[n-1].GetIndex() != at.Index || l.entries[n-1].GetTerm() != at.Term {
+		return at.Index
+	}
+	for _, entry := range slices.Backward(l.entries) {
+		if r, err := requestIn(entry); err != nil || r != nil && changes(r) {
+			return entry.GetIndex()
+		}
+	}
+	return l.snapshot.GetIndex()
+}
+
 // etcdLogger returns a logger that writes nothing, and panics where etcd would end the process.
 func etcdLogger() *zap.Logger {
 	return zap.NewNop().WithOptions(zap.WithFatalHook(panicHook{}), zap.WithPanicHook(panicHook{}))

@@ -54,12 +54,12 @@ func openStores(path string) (o apply.ApplierOptions, err error) {
 
 func applyAll(applier apply.UberApplier, entries []*raftpb.Entry) error {
 	for _, entry := range entries {
-		if entry.GetType() != raftpb.EntryNormal || len(entry.Data) == 0 || isV2(entry.Data) {
-			continue
+		r, err := requestIn(entry)
+		if err != nil {
+			return err
 		}
-		r := new(etcdserverpb.InternalRaftRequest)
-		if err := proto.Unmarshal(entry.Data, r); err != nil {
-			return fmt.Errorf("entry %d of the log: %w", entry.GetIndex(), err)
+		if r == nil {
+			continue
 		}
 		// These need a running member, and change no key, lease or user.
 		if r.Authenticate != nil || r.ClusterVersionSet != nil || r.ClusterMemberAttrSet != nil ||
@@ -71,6 +71,18 @@ func applyAll(applier apply.UberApplier, entries []*raftpb.Entry) error {
 		}, membership.ApplyBoth)
 	}
 	return nil
+}
+
+// requestIn returns nil if an entry has no request of version 3.
+func requestIn(entry *raftpb.Entry) (*etcdserverpb.InternalRaftRequest, error) {
+	if entry.GetType() != raftpb.EntryNormal || len(entry.Data) == 0 || isV2(entry.Data) {
+		return nil, nil
+	}
+	r := new(etcdserverpb.InternalRaftRequest)
+	if err := proto.Unmarshal(entry.Data, r); err != nil {
+		return nil, fmt.Errorf("entry %d of the log: %w", entry.GetIndex(), err)
+	}
+	return r, nil
 }
 
 // isV2 reports whether an entry is a request of etcd's version 2, with which members up to 3.5

@@ -54,10 +54,12 @@ func (m EtcdMember) String() string {
 	return cmp.Or(m.Name, fmt.Sprintf("member %x", uint64(m.ID))) + " at " + m.Peer
 }
 
-// isNewer orders all members of a cluster.
-func (m EtcdMember) isNewer(other EtcdMember) bool {
-	return cmp.Or(m.Position.compare(other.Position), cmp.Compare(m.ID, other.ID)) > 0
+// compare orders all members of a cluster.
+func (m EtcdMember) compare(other EtcdMember) int {
+	return cmp.Or(m.Position.compare(other.Position), cmp.Compare(m.ID, other.ID))
 }
+
+func (m EtcdMember) isNewer(other EtcdMember) bool { return m.compare(other) > 0 }
 
 // EtcdState describes a data directory of etcd.
 type EtcdState struct {
@@ -65,6 +67,8 @@ type EtcdState struct {
 	Self    EtcdMember `json:"self"`
 	// Members are those at the end of its log. They lack Self if that lags, or was removed.
 	Members []EtcdMember `json:"members"`
+	// Data is nil if the member runs release 0.3.0.
+	Data *EtcdData `json:"data,omitempty"`
 }
 
 // isFellow reports whether two members have logs that can be compared. A restore keeps the IDs of
@@ -80,6 +84,10 @@ type Takeover struct {
 	Source  EtcdID `json:"source"`
 	// Members has the position of each voter that had answered.
 	Members []EtcdMember `json:"members"`
+	// Compared is false if release 0.3.0 has decided, which looks at neither data nor alarms.
+	Compared bool `json:"compared,omitempty"`
+	// Findings are for the log of each member.
+	Findings []string `json:"findings,omitempty"`
 }
 
 // Member returns the member with an ID.

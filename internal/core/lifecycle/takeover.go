@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,12 +16,16 @@ import (
 // before its Machine. It is a Raft election with one term, in which restoring is the vote:
 //
 //  1. The members tell each other how far their logs go. The newest says who the voters are.
-//  2. The newest voter is the source. It restores its own data, and then answers with a Takeover.
+//  2. They compare their data. The newest voter that passes is the source: see comparison. It
+//     restores its own data, and then answers with a Takeover.
 //  3. Each other voter restores the source's data, unless its own is newer or has changed.
 //  4. They found the cluster as any restored nodes do, which takes a majority. So there is only one
 //     cluster, and it has every entry that etcd has committed (Raft, section 5.4.1).
 type Election struct {
+	// Own must have the hashes of the last step's Spans.
 	Own EtcdState
+	// Forced is true if the operator has chosen this member, by --force-new-cluster.
+	Forced bool
 	// answering members have been answering since an instant.
 	answering int
 	since     wire.Instant
@@ -31,8 +36,9 @@ const absenceGrace = 10 * time.Second
 
 // ElectionStep is the result of a round. It has one of Takeover, Waiting and Stop.
 type ElectionStep struct {
-	// Ask has the addresses for the next round.
-	Ask []string
+	// Ask has the addresses for the next round, and Spans what they are to hash.
+	Ask   []string
+	Spans []EtcdSpan
 	// Takeover is to be prepared. Commit to it only if another round Confirms it.
 	Takeover *Takeover
 	// From is the address that has answered with Takeover, "" if this member is the source.
@@ -51,12 +57,12 @@ func (s ElectionStep) Confirms(prepared ElectionStep) bool {
 // Next returns the next step. answers are those of the last round, by address.
 func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) ElectionStep {
 	own := &e.Own
-	newest, answered := own, map[EtcdID]EtcdMember{own.Self.ID: own.Self}
+	newest, answered := own, map[EtcdID]*EtcdState{own.Self.ID: own}
 	var step ElectionStep
 	for _, address := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[address]; {
 		case a.State != nil && own.isFellow(a.State):
-			if answered[a.State.Self.ID] = a.State.Self; a.State.Self.isNewer(newest.Self) {
+			if answered[a.State.Self.ID] = a.State; a.State.Self.isNewer(newest.Self) {
 				newest = a.State
 			}
 		case a.Takeover != nil && a.Takeover.Cluster == own.Cluster && step.Takeover == nil:
@@ -71,27 +77,49 @@ func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) Electio
 		return step
 	}
 	t := &Takeover{Cluster: own.Cluster, Source: own.Self.ID, Members: slices.Clone(newest.Members)}
-	source, present, missing := t.findSource(answered)
-	suffices := present > len(missing) && time.Duration(now-e.since) >= absenceGrace &&
-		source.Position.compare(newest.Self.Position) == 0 && e.areDown(missing, answers)
-	switch step.Ask = e.addresses(t.Members); {
-	case len(missing) > 0 && !suffices:
-		step.Waiting = explainMissing(missing, answers, source)
-	case present == 0:
-		step.Waiting = "a list of members: etcd had only just joined. Empty the directory"
-	case source.ID != own.Self.ID:
-		step.Waiting = fmt.Sprintf("%v, which has the newest data", source)
-	default:
-		step.Takeover = t
-		t.demoteUnstarted()
+	missing, c := t.complete(answered), e.newComparison(t.Members, answered)
+	var newestVoter EtcdMember
+	if len(c.present) > 0 {
+		newestVoter = c.present[0].Self
 	}
+	suffices := len(c.present) > len(missing) && time.Duration(now-e.since) >= absenceGrace &&
+		newestVoter.Position.compare(newest.Self.Position) == 0 && e.areDown(missing, answers)
+	spans, late := c.spans()
+	switch {
+	case len(missing) > 0 && !suffices:
+		step.Waiting = explainMissing(missing, answers, newestVoter)
+	case len(c.present) == 0:
+		step.Waiting = "a list of members: etcd had only just joined. Empty the directory"
+	case late != nil:
+		step.Waiting = fmt.Sprintf("%v to read its data", late.Self)
+	default:
+		step = e.decide(t, c)
+	}
+	step.Ask, step.Spans = e.addresses(t.Members), spans
 	return step
+}
+
+// decide is the step of a member that has all answers. After a refusal it goes on answering, so
+// that the others can say why too.
+func (e *Election) decide(t *Takeover, c comparison) ElectionStep {
+	switch source, refusal := c.choose(); {
+	case source == nil && len(t.Members) == 1:
+		return ElectionStep{Stop: errors.New(refusal)}
+	case source == nil:
+		return ElectionStep{Waiting: "an operator: " + refusal + ". etcd's files are unchanged"}
+	case source != &e.Own:
+		return ElectionStep{Waiting: fmt.Sprintf("%v, which has the newest data", source.Self)}
+	}
+	t.Compared, t.Findings = true, c.findings(&e.Own)
+	t.demoteUnstarted()
+	return ElectionStep{Takeover: t}
 }
 
 // follow is the step of a member that has heard of a source's decision.
 func (e *Election) follow(address string, a EtcdAnswer) ElectionStep {
 	at := e.Own.Self.Position
 	source, _ := a.Takeover.Member(a.Takeover.Source)
+	_, isAlarmed := e.Own.findAlarm(isCorrupt)
 	switch self, listed := a.Takeover.Member(e.Own.Self.ID); {
 	case !listed && a.Founded:
 		return ElectionStep{Stop: kv.Because(ErrRemoved, "the cluster at %s has taken over etcd's "+
@@ -104,6 +132,9 @@ func (e *Election) follow(address string, a EtcdAnswer) ElectionStep {
 			"directory changed. Stop it, and restore it too, or put etcd's files back", address)}
 	case !a.Founded && (!listed || at.compare(source.Position) > 0):
 		return ElectionStep{Waiting: fmt.Sprintf("a majority to accept the data of %v", source)}
+	case !a.Founded && !a.Takeover.Compared && isAlarmed:
+		return ElectionStep{Waiting: fmt.Sprintf("an operator: etcd has an alarm CORRUPT, which "+
+			"release 0.3.0 at %s ignores. Stop that member until the others serve", address)}
 	}
 	return ElectionStep{Takeover: a.Takeover, From: address}
 }
@@ -118,10 +149,8 @@ func (e *Election) addresses(members []EtcdMember) (list []string) {
 	return list
 }
 
-// findSource completes and counts the voters that have answered, and returns the newest.
-func (t *Takeover) findSource(
-	answered map[EtcdID]EtcdMember,
-) (source EtcdMember, present int, missing []EtcdMember) {
+// complete adds what the voters have told of themselves, and returns those that have not answered.
+func (t *Takeover) complete(answered map[EtcdID]*EtcdState) (missing []EtcdMember) {
 	for i := range t.Members {
 		m := &t.Members[i]
 		switch told, ok := answered[m.ID]; {
@@ -129,13 +158,10 @@ func (t *Takeover) findSource(
 		case !ok:
 			missing = append(missing, *m)
 		default:
-			present++
-			if m.Name, m.Position = told.Name, told.Position; m.isNewer(source) {
-				source = *m
-			}
+			m.Name, m.Position = told.Self.Name, told.Self.Position
 		}
 	}
-	return source, present, missing
+	return missing
 }
 
 // areDown reports whether the cluster can be founded without some voters. One that still runs etcd

@@ -17,7 +17,8 @@ func TestElection(t *testing.T) {
 	}
 	state := func(id EtcdID, index uint64, more ...EtcdMember) EtcdAnswer {
 		members := append([]EtcdMember{at(1, 0), at(2, 0), at(3, 0)}, more...)
-		return EtcdAnswer{State: &EtcdState{Self: at(id, index), Members: members}}
+		own := &EtcdState{Self: at(id, index), Members: members, Data: &EtcdData{}}
+		return EtcdAnswer{State: own}
 	}
 	decided := func(founded bool, members ...EtcdMember) EtcdAnswer {
 		return EtcdAnswer{Takeover: &Takeover{Source: 2, Members: members}, Founded: founded}

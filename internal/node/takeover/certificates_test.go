@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/transport"
@@ -90,7 +91,8 @@ func TestAMemberWithAWrongCertificateIsNotCalledLost(t *testing.T) {
 		r := &rounds{start: &start{cfg: newConfig(t, "m2")}, began: time.Now()}
 		r.cfg.Cluster = c.Cluster
 		must(t, Options{AllowPlaintext: open}.Prepare(t.Context(), r.cfg))
-		r.election.Own = lifecycle.EtcdState{Self: members[1], Members: members}
+		r.own = &ownData{Dir: &etcddir.Dir{}}
+		r.own.State = lifecycle.EtcdState{Self: members[1], Members: members}
 		r.step.Ask = []string{c.AdvertisePeer}
 		if got := r.next(t.Context()).Waiting; !strings.Contains(got, "ALLOW_PLAINTEXT") ||
 			strings.Contains(got, "--force-new-cluster") {

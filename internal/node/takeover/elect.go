@@ -28,10 +28,13 @@ const (
 // rounds carries out the steps of a lifecycle.Election.
 type rounds struct {
 	*start
-	election lifecycle.Election
-	step     lifecycle.ElectionStep
-	answers  map[string]answer
-	began    time.Time
+	own *ownData
+	// isOwnStaged is true while the snapshot of own is staged, and nothing else.
+	isOwnStaged bool
+	election    lifecycle.Election
+	step        lifecycle.ElectionStep
+	answers     map[string]answer
+	began       time.Time
 	// said was logged last, at saidAt.
 	said   string
 	saidAt time.Time
@@ -42,12 +45,17 @@ func (s *start) elect(ctx context.Context, from *etcddir.Dir) error {
 	at := from.State.Self.Position
 	s.cfg.Logger.Info("found the data of etcd", "term", at.Term, "index", at.Index,
 		"entries_only_in_log", from.Unapplied(), "members", fmt.Sprint(from.State.Members))
-	listener, err := s.listen(&from.State)
+	r := &rounds{start: s, own: &ownData{Dir: from}}
+	r.election.Forced = s.ForceNewCluster
+	listener, err := s.listen(r.own)
 	if err != nil {
 		return err
 	}
-	r := &rounds{start: s, election: lifecycle.Election{Own: from.State}, began: time.Now()}
-	if err := errors.Join(r.run(ctx, from), listener.Close()); err != nil {
+	if r.isOwnStaged = r.own.examine(s.dir); !r.isOwnStaged {
+		s.cfg.Logger.Warn("can't read the data of etcd", "error", r.own.err)
+	}
+	r.began = time.Now()
+	if err := errors.Join(r.run(ctx), listener.Close()); err != nil {
 		return err
 	}
 	if s.dir.has(datadir.DescriptionFile) {
@@ -63,7 +71,7 @@ func (s *start) elect(ctx context.Context, from *etcddir.Dir) error {
 }
 
 // run returns nil once a takeover is staged and confirmed.
-func (r *rounds) run(ctx context.Context, from *etcddir.Dir) error {
+func (r *rounds) run(ctx context.Context) error {
 	for ; ctx.Err() == nil; pause(ctx, roundPause) {
 		step := r.next(ctx)
 		if step.Stop != nil {
@@ -73,12 +81,15 @@ func (r *rounds) run(ctx context.Context, from *etcddir.Dir) error {
 			r.say(step.Waiting)
 			continue
 		}
-		switch err := r.stage(ctx, from, step); {
+		switch err := r.stage(ctx, step); {
 		case errors.Is(err, errFetch):
 			r.say(err.Error())
 		case err != nil:
 			return err
 		case r.next(ctx).Confirms(step):
+			for _, finding := range step.Takeover.Findings {
+				r.cfg.Logger.Warn("the takeover has checked etcd's data", "found", finding)
+			}
 			return context.Cause(ctx)
 		}
 	}
@@ -86,7 +97,8 @@ func (r *rounds) run(ctx context.Context, from *etcddir.Dir) error {
 }
 
 func (r *rounds) next(ctx context.Context) lifecycle.ElectionStep {
-	r.answers = r.askAll(ctx, r.step.Ask)
+	r.answers = r.askAll(ctx, r.step.Ask, question{Spans: r.step.Spans})
+	r.election.Own = *r.own.state(r.step.Spans)
 	answers := map[string]lifecycle.EtcdAnswer{}
 	for address, a := range r.answers {
 		answers[address] = a.EtcdAnswer
@@ -105,32 +117,35 @@ func (r *rounds) say(waiting string) {
 
 // stage writes the snapshot, the restored node and the record. A learner needs only the record: it
 // joins with an empty directory.
-func (r *rounds) stage(ctx context.Context, from *etcddir.Dir, step lifecycle.ElectionStep) error {
-	if err := errors.Join(r.dir.settle(), os.Mkdir(r.dir.staged(), 0o700)); err != nil {
-		return err
-	}
-	own := from.State.Self
+func (r *rounds) stage(ctx context.Context, step lifecycle.ElectionStep) (err error) {
+	own := r.own.State.Self
 	rec := &record{answer: r.answers[step.From], Self: own.ID, Own: own.Position}
 	write := func(to *os.File) error { return r.fetch(ctx, step.From, &rec.answer, to) }
 	if step.From == "" {
-		rec.Takeover, rec.Token, write = step.Takeover, rand.Text(), from.Export
+		rec.Takeover, rec.Token, write = step.Takeover, rand.Text(), r.own.Export
 	}
-	if !rec.self().Learner {
-		err := writeFile(r.dir.staged(snapshotFile), func(snapshot *os.File) error {
-			if err := write(snapshot); err != nil {
-				return err
-			}
-			return r.restore(ctx, rec, snapshot)
-		})
-		if err != nil {
-			return err
-		}
+	switch {
+	case rec.self().Learner:
+		err = r.dir.stageAnew()
+	case step.From != "" || !r.isOwnStaged:
+		err = r.dir.stageSnapshot(write)
+	}
+	if r.isOwnStaged = false; err == nil && !rec.self().Learner {
+		err = r.restore(ctx, rec)
+	}
+	if err != nil {
+		return err
 	}
 	return errors.Join(r.dir.writeRecord(datadir.StagingDir, rec), syncPath(r.dir.path))
 }
 
-// restore creates the staged node, and describes the snapshot in rec.
-func (r *rounds) restore(ctx context.Context, rec *record, snapshot *os.File) error {
+// restore creates the staged node from the staged snapshot, and describes that in rec.
+func (r *rounds) restore(ctx context.Context, rec *record) error {
+	snapshot, err := os.Open(r.dir.staged(snapshotFile))
+	if err != nil {
+		return err
+	}
+	defer snapshot.Close()
 	c := *r.cfg
 	rec.applyTo(&c)
 	c.Dir, c.Cluster.Token = r.dir.staged(nodeDir), rec.Token

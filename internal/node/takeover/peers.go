@@ -14,11 +14,12 @@ import (
 	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
-// question asks for a chunk of the snapshot of the takeover with a token. The zero question asks
-// for an answer.
+// question asks for a chunk of the snapshot of the takeover with a token. Without a token it
+// asks for an answer, with the hashes of some spans.
 type question struct {
-	Token  string `json:"token,omitempty"`
-	Offset int64  `json:"offset,omitempty"`
+	Token  string               `json:"token,omitempty"`
+	Offset int64                `json:"offset,omitempty"`
+	Spans  []lifecycle.EtcdSpan `json:"spans,omitempty"`
 }
 
 const (
@@ -41,7 +42,7 @@ func (s *start) transportOptions() transport.Options {
 
 // listen answers questions on the peer port, until the result is closed. It sends no keys: only a
 // running node does, which knows whose certificates to trust.
-func (s *start) listen(own *lifecycle.EtcdState) (io.Closer, error) {
+func (s *start) listen(own *ownData) (io.Closer, error) {
 	opts := s.transportOptions()
 	if s.cfg.Listener != nil {
 		opts.Listener, s.cfg.Listener = portmux.Lend(s.cfg.Listener)
@@ -51,7 +52,11 @@ func (s *start) listen(own *lifecycle.EtcdState) (io.Closer, error) {
 		if err := json.Unmarshal(asked, &q); err != nil || q.Token != "" {
 			return nil, errNoSnapshot
 		}
-		return json.Marshal(lifecycle.EtcdAnswer{State: own})
+		state := own.state(q.Spans)
+		if state.Data.Unreadable != "" {
+			state.Data.Unreadable = "see its log" // the error may quote a key
+		}
+		return json.Marshal(lifecycle.EtcdAnswer{State: state})
 	}
 	return transport.Listen(opts)
 }
@@ -62,14 +67,14 @@ func (s *start) ask(ctx context.Context, address string, q question) ([]byte, er
 }
 
 // askAll asks addresses in parallel.
-func (s *start) askAll(ctx context.Context, addresses []string) map[string]answer {
+func (s *start) askAll(ctx context.Context, addresses []string, q question) map[string]answer {
 	answers := map[string]answer{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		asking.Go(func() {
 			var a answer
-			data, err := s.ask(ctx, address, question{})
+			data, err := s.ask(ctx, address, q)
 			if err == nil {
 				err = json.Unmarshal(data, &a)
 			}

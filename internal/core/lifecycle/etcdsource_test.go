@@ -1,0 +1,145 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// describedMember is at index and revision 10, unless its traits say otherwise.
+func describedMember(self EtcdMember, traits []string, spans []EtcdSpan) *EtcdState {
+	d := &EtcdData{Revision: 10}
+	s := &EtcdState{Self: self, Data: d}
+	s.Self.Position.Index = 10
+	damagedAt := kv.RevisionMax
+	alarm := func(node kv.NodeID, kind kv.AlarmKind) func() {
+		return func() { d.Alarms = []kv.Alarm{{Node: node, Kind: kind}} }
+	}
+	for _, trait := range traits {
+		map[string]func(){
+			"ok":         func() {},
+			"lags":       func() { s.Self.Position.Index, d.Revision = 8, 8 },
+			"compacted":  func() { d.Compacted = 9 },
+			"restored":   func() { s.Self.Position.RestoredAt = 1 },
+			"value":      func() { damagedAt = 2 },
+			"last-value": func() { damagedAt = 10 },
+			"lost-write": func() { d.Revision-- },
+			"lease":      func() { d.Leases.Hash++ },
+			"granted":    func() { d.Leases = EtcdTable{Hash: 7, Since: 9} },
+			"user":       func() { d.Users.Hash++ },
+			"salt":       func() { d.Passwords.Hash = uint64(self.ID) },
+			"unreadable": func() { s.Data = &EtcdData{Unreadable: "page 7"} },
+			"reading":    func() { s.Data = &EtcdData{Reading: true} },
+			"0.3.0":      func() { s.Data = nil },
+			"alarm-1":    alarm(1, kv.AlarmCorrupt),
+			"alarm-2":    alarm(2, kv.AlarmCorrupt),
+			"full":       alarm(1, kv.AlarmNoSpace),
+			"fence":      alarm(kv.FenceMagic<<48, kv.AlarmCorrupt),
+		}[trait]()
+	}
+	for _, span := range spans {
+		hash := uint64(max(span.From, d.Compacted)<<8 | min(span.To, d.Revision))
+		if span.To >= damagedAt {
+			hash |= uint64(self.ID) << 16
+		}
+		d.Keys = append(d.Keys, EtcdKeys{span, hash})
+	}
+	return s
+}
+
+// electAmong returns what the first of some members does in the end. Among equals, the last one is
+// the newest.
+func electAmong(text string) string {
+	text, forced := strings.CutPrefix(text, "forced ")
+	described := strings.Split(text, ", ")
+	var members []EtcdMember
+	for i := range described {
+		name := fmt.Sprint("m", i+1)
+		members = append(members, EtcdMember{ID: EtcdID(i + 1), Name: name, Peer: name})
+	}
+	e, step := Election{Forced: forced}, ElectionStep{}
+	for round := range wire.Instant(2) {
+		answers := map[string]EtcdAnswer{}
+		for i, m := range members {
+			answers[m.Peer] = EtcdAnswer{Err: errors.New("down")}
+			if traits := strings.Fields(described[i]); !slices.Contains(traits, "down") {
+				answers[m.Peer] = EtcdAnswer{State: describedMember(m, traits, step.Spans)}
+				answers[m.Peer].State.Members = members
+			}
+		}
+		e.Own = *answers["m1"].State
+		step = e.Next(round*wire.Instant(absenceGrace), answers)
+	}
+	switch {
+	case step.Takeover != nil:
+		return fmt.Sprint("source ", step.Takeover.Findings)
+	case step.Stop != nil:
+		return fmt.Sprint("stop: ", step.Stop)
+	}
+	return step.Waiting
+}
+
+func TestComparison(t *testing.T) {
+	const second, third = "m2, which has the newest", "m3, which has the newest"
+	for _, test := range [][2]string{
+		{"ok, ok, ok", third},
+		{"granted, lags, lags", "source []"},
+		{"compacted, lags, down", "source [m2 at m2 was not compared"},
+		{"salt, salt, salt", third},
+		{"restored, restored, restored lease", third},
+		{"ok, lags, reading", "m3 to read its data"},
+
+		{"ok, ok, value", second},
+		{"ok, ok, lost-write", second},
+		{"lost-write, ok, down", "different keys"},
+		{"ok, ok, lease", second},
+		{"ok, ok, user", second},
+		{"restored, restored, restored value", second},
+		{"lags, lags, value", second},
+		{"ok, lags, value", "source [m3 at m3 is corrupt: its keys"},
+		{"ok, lags, salt", "source [m3 at m3 has other hashes"},
+		{"ok, lags, unreadable", "source [m3 at m3 can't read"},
+		{"ok, lags, last-value", "no majority shows"},
+		{"ok, value, down", "no majority shows"},
+		{"ok, value, value", "no majority shows"},
+		{"lags, unreadable, down", "an operator: m2 at m2 can't read"},
+		{"unreadable", "stop: page 7"},
+
+		{"alarm-2, alarm-2, alarm-2 value", second},
+		{"alarm-1, alarm-1, down", second},
+		{"alarm-1, lags, down", "too few others confirm"},
+		{"alarm-1 restored, alarm-1 restored", "too few others confirm"},
+		{"alarm-2", "stop: etcd has an alarm CORRUPT"},
+		{"forced alarm-1", "stop: etcd has an alarm CORRUPT"},
+		{"forced alarm-2", "source [etcd's alarm corrupt"},
+		{"full", "source [etcd's alarm"},
+		{"lags, lags, fence", "an operator: etcd was fenced"},
+		{"lags fence, ok, ok", third},
+		{"forced fence", "stop: etcd was fenced"},
+
+		{"ok, ok, 0.3.0", third},
+		{"ok, lags 0.3.0, down", "source [m2 at m2 was not compared"},
+		{"ok, 0.3.0, value", "no majority shows"},
+	} {
+		if got := electAmong(test[0]); !strings.Contains(got, test[1]) {
+			t.Errorf("%s: got %q, want %q", test[0], got, test[1])
+		}
+	}
+}
+
+func TestAnAlarmNeedsASourceThatHasCompared(t *testing.T) {
+	e := Election{Own: *describedMember(EtcdMember{ID: 1}, []string{"alarm-2"}, nil)}
+	members := []EtcdMember{e.Own.Self, {ID: 2, Peer: "m2", Position: e.Own.Self.Position}}
+	for _, compared := range []bool{false, true} {
+		decided := &Takeover{Source: 2, Members: members, Compared: compared}
+		step := e.Next(0, map[string]EtcdAnswer{"m2": {Takeover: decided}})
+		if follows := step.Takeover != nil; follows != compared {
+			t.Errorf("compared is %v, and the step is %+v", compared, step)
+		}
+	}
+}
