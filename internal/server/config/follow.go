@@ -3,10 +3,13 @@ package config
 import (
 	"crypto/tls"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // source returns how to reach the cluster that is followed. An endpoint without a scheme has TLS
@@ -19,8 +22,12 @@ func (r *resolver) source() (o etcdclient.Options) {
 	r.refuseIf(err != nil, "--follow: %v", err)
 	o.User, o.Password, hasPassword = strings.Cut(r.FollowUser, ":")
 	r.refuseIf(r.FollowUser != "" && !hasPassword, "--follow-user must be name:password")
-	r.refuseIf(len(r.Follow) > 0 && (r.InitialShards > 1 || len(r.SplitAt) > 0),
-		"--follow needs a cluster with one shard; split it after the promotion")
+	if len(r.Follow) > 0 && (r.InitialShards > 1 || len(r.SplitAt) > 0) {
+		// An old primary starts only with the settings of its founding, and has keys to save.
+		_, err := os.Stat(filepath.Join(r.Dir, datadir.DescriptionFile))
+		r.refuseIf(err != nil, "--follow needs a cluster with one shard: remove --initial-shards "+
+			"and --split-at, and split it after the promotion")
+	}
 	if (files.Cert == "") != (files.Key == "") {
 		r.refuseIf(true, "--follow-cert and --follow-key go together")
 	} else if hasTLS {
