@@ -28,24 +28,27 @@ func (f follower) command(s shape, m member, all []member) (program string, args
 
 // startMove returns an etcd and its follower, each with so many nodes.
 func startMove(t *testing.T, nodes int) (source, target *cluster) {
+	source = startSide(t, etcd{}, nodes)
+	return source, startSide(t, follower{source}, nodes)
+}
+
+// startSide starts one side of a move.
+func startSide(t *testing.T, s system, nodes int) *cluster {
 	if os.Getenv(endpointsVariable) != "" {
 		t.Skip("the cluster is external")
 	}
-	start := func(s system) *cluster {
-		c, dir := &cluster{shape: shape{nodes: nodes}}, t.TempDir()
-		_, c.anyVersion = s.(etcd)
-		t.Cleanup(func() {
-			for _, p := range c.processes {
-				if p.Kill(); t.Failed() && !c.anyVersion {
-					t.Log(&p.output)
-				}
+	c, dir := &cluster{shape: shape{nodes: nodes}}, t.TempDir()
+	_, follows := s.(follower)
+	c.anyVersion = !follows
+	t.Cleanup(func() {
+		for _, p := range c.processes {
+			if p.Kill(); t.Failed() && follows {
+				t.Log(&p.output)
 			}
-		})
-		noError(t, c.start(s, dir))
-		return c
-	}
-	source = start(etcd{})
-	return source, start(follower{source})
+		}
+	})
+	noError(t, c.start(s, dir))
+	return c
 }
 
 func noError(t *testing.T, err error) {
@@ -160,6 +163,25 @@ func TestMoveUsers(t *testing.T) {
 	})
 	if try(target, "--user ann:hers put other x") == nil || try(source, "get app/1") == nil {
 		t.Error("a call without the permission succeeds")
+	}
+	snapshots := func() int {
+		return strings.Count(source.processes[0].output.String(), "sending database snapshot")
+	}
+	root := "--user root:r "
+	noError(t, try(source, root+"user add last:one"))
+	eventually(ctx, t, "all passwords arrive", func() bool {
+		return try(target, "--user last:one user get last") == nil
+	})
+	before := snapshots()
+	for _, key := range []string{"other", "third"} { // the second waits for a snapshot of the first
+		noError(t, try(source, root+"role grant-permission app write "+key))
+		eventually(ctx, t, "the permission arrives", func() bool {
+			return try(target, "--user ann:hers put "+key+" x") == nil
+		})
+	}
+	hasRevision := try(source, root+"auth status") == nil // etcd 3.4 has none
+	if after := snapshots(); hasRevision && (before == 0 || after > before) {
+		t.Errorf("%d snapshots before the new permissions, and %d after", before, after)
 	}
 	if strings.Contains(target.processes[0].output.String(), "root:r") {
 		t.Error("the password is in the log")

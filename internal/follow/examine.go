@@ -119,7 +119,7 @@ func (c *Comparison) addPage(
 	if own.More {
 		next = kv.PointRange(own.KVs[len(own.KVs)-1].Key).End
 	}
-	if len(start) > 0 {
+	if len(start) > 0 && len(next) <= kv.ShortKeyBytes { // two long keys exceed a request
 		req.End, own.Count = next, int64(len(own.KVs))
 	}
 	theirs, err := l.Range(ctx, req)

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// retryPause follows a failed request, unless the record changes earlier.
+	// retryPause follows a failed request, unless the record changes earlier. It grows with the
+	// age of a held request, except in a promotion.
 	retryPause = 100 * time.Millisecond
 	// holdStep is how often a held request looks for a new record.
 	holdStep = 5 * time.Millisecond
@@ -79,9 +80,9 @@ func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause 
 	if err != nil {
 		return err
 	}
-	limit := s.cfg.RequestTimeout
+	limit, pause := s.cfg.RequestTimeout, min(retryPause+s.since(began)/4, pollPause)
 	if under.state() == kv.Promoting || r.state() == kv.Promoting {
-		limit += promotionMax
+		limit, pause = limit+promotionMax, retryPause
 	}
 	switch {
 	case r.state() == kv.Fenced:
@@ -95,7 +96,7 @@ func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause 
 			return nil
 		}
 	}
-	for range retryPause / holdStep {
+	for range pause / holdStep {
 		if !s.cfg.Runtime.Sleep(ctx, holdStep) {
 			return kv.Because(kv.ErrTimeout, "%v: %v", kv.ErrTimeout, cause)
 		}

@@ -73,6 +73,7 @@ type driver struct {
 	needs int64
 	// inDoubt means that a replayed change may be of another history: see resolve.
 	inDoubt bool
+	retries retries
 }
 
 func (s *Store) drive(ctx context.Context) {

@@ -37,12 +37,23 @@ func diverged(format string, args ...any) error {
 
 // runSession returns nil when the cluster is promoted, or has called a promotion off.
 func (d *driver) runSession(ctx context.Context, r *record) error {
+	if err := d.awaitRetry(ctx, r); err != nil {
+		return err
+	}
 	s := &session{driver: d, link: link{store: d.Store, record: r}, floor: kv.FirstRevision}
 	defer s.disconnect()
 	head, err := s.connect(ctx)
-	if err == nil {
-		err = s.checkSource(ctx, head)
+	var work time.Duration
+	if began := s.cfg.Runtime.Now(); err == nil {
+		err = s.run(ctx, head)
+		work = s.since(began)
 	}
+	s.planRetry(err, work)
+	return err
+}
+
+func (s *session) run(ctx context.Context, head Head) error {
+	r, err := s.link.record, s.checkSource(ctx, head)
 	switch {
 	case err != nil:
 		return err
@@ -188,6 +199,7 @@ func (s *session) poll(ctx context.Context) error {
 	if err := s.reconcile(ctx); err != nil {
 		return err
 	}
+	s.retries = retries{}
 	_, err := liftFences(ctx, s.link, s.link.record)
 	s.report(taskReplay, err)
 	if overtaken := errors.Is(err, errOtherFence); err == nil || overtaken {
@@ -226,8 +238,12 @@ func (s *session) reconcile(ctx context.Context) error {
 	return err
 }
 
-// stallMax is how long a watch may deliver nothing although the source is ahead.
-const stallMax = 10 * time.Second
+const (
+	// stallMax is how long a watch may deliver nothing although the source is ahead.
+	stallMax = 10 * time.Second
+	// stallDoublings is how often that doubles, for a revision that takes long to arrive.
+	stallDoublings = 6
+)
 
 // reachHead replays up to the source's current revision.
 func (s *session) reachHead(ctx context.Context) error {
@@ -242,7 +258,8 @@ func (s *session) reachHead(ctx context.Context) error {
 			return err
 		case s.position > before:
 			advancedAt = s.cfg.Runtime.Now()
-		case s.since(advancedAt) > stallMax:
+		case s.since(advancedAt) > stallMax<<s.retries.stalls:
+			s.retries.stalls = min(s.retries.stalls+1, stallDoublings)
 			return fmt.Errorf("the source is at revision %d, but its watch stays at %d", int64(rev),
 				int64(s.position))
 		}
@@ -268,11 +285,28 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 			}
 			break
 		}
+		if err := checkSizes(resp.Events); err != nil {
+			return err
+		}
 		if err := s.addResponse(ctx, &resp); err != nil {
 			return err
 		}
 	}
 	return s.flush(ctx)
+}
+
+// checkSizes refuses a version that no request could read, and no backup hold.
+func checkSizes(events []kv.Event) error {
+	keyBytesMax := kv.DefaultLimits.KeyBytesMax
+	for _, e := range events {
+		if v := e.KV; len(v.Key) > keyBytesMax || len(v.Value) > kv.ValueBytesMax {
+			return kv.Invalid("the source has a key of %d bytes with a value of %d at revision "+
+				"%d: %.100q. The limits are %d and %d. Delete it there, and compact at a later "+
+				"revision", len(v.Key), len(v.Value), int64(v.ModRevision), v.Key, keyBytesMax,
+				kv.ValueBytesMax)
+		}
+	}
+	return nil
 }
 
 // keepUp takes note of a promotion that was asked for or called off. It returns errSuperseded if

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // ownUsers are this cluster's users and roles. They have the source's revision only if they have
@@ -63,13 +64,14 @@ func (l link) syncUsers(ctx context.Context, passwords bool) error {
 	if listed.Revision == 0 && next.Equal(&own.Tables) && (!passwords || len(next.Users) == 0) {
 		return nil
 	}
-	if len(next.Users) > 0 || listed.Revision == 0 {
+	whole := len(next.Users) == 0 || keepsPasswords(&own.Tables, listed)
+	if !whole || listed.Revision == 0 {
 		next.Revision = own.Revision
 	}
 	if err := l.checkUnbroken(ctx); err != nil {
 		return err
 	}
-	if err := own.replace(ctx, &next); err != nil || len(next.Users) == 0 {
+	if err := own.replace(ctx, &next); err != nil || whole {
 		return err
 	}
 	file, err := l.Snapshot(ctx, func(_, _ int64) {})
@@ -104,6 +106,7 @@ const passwordsShare = 50
 // mirrorUsers polls the users while this node leads. A session would not replay meanwhile.
 func (s *Store) mirrorUsers(ctx context.Context) {
 	var passwordsAt time.Time
+	var backoff sched.Backoff
 	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
@@ -123,6 +126,9 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 		}
 		if err == nil {
 			pause += min(s.since(began), stallMax)
+			backoff.Reset()
+		} else if s.reachesSource() {
+			pause += backoff.Next(pauseLimit(s.since(began)))
 		}
 	}
 }

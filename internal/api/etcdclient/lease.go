@@ -88,7 +88,7 @@ func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 		})
 }
 
-// listTries bounds the lists of listLeases.
+// listTries bounds how often leases or users are listed for one answer.
 const listTries = 5
 
 // listLeases returns the list of a member that is current. A proxy spreads calls over members, so

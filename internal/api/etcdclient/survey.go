@@ -200,6 +200,9 @@ func (v *surveyor) probeAll(last *survey) *survey {
 		})
 	}
 	probing.Wait()
+	if want.Follower == 0 { // whatever is left of an old source has to be fenced
+		v.judge = judge{suspects: make([]bool, len(found))}
+	}
 	next.verdict = v.judge.decide(want.Source, found)
 	a, b := last.replacement, next.replacement
 	if a.Replaced && b.Replaced && a.Cluster == b.Cluster {

@@ -21,12 +21,24 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Users implements follow.Source.
-func (c *Client) Users(ctx context.Context, known *auth.Tables) (*auth.Tables, error) {
-	t, err := c.authStatus(ctx)
-	if err != nil || t.Revision == known.Revision && t.Enabled == known.Enabled {
-		return known, err
+// Users implements follow.Source. It lists them again if they have changed meanwhile.
+func (c *Client) Users(ctx context.Context, known *auth.Tables) (listed *auth.Tables, _ error) {
+	for range listTries {
+		t, err := c.authStatus(ctx)
+		if err != nil || t.Revision == known.Revision && t.Enabled == known.Enabled {
+			return known, err
+		}
+		if listed, err = c.listAll(ctx, t); err != nil || listed.Revision == 0 {
+			return listed, err
+		}
+		known = listed
 	}
+	listed.Revision = 0 // they are of no single one
+	return listed, nil
+}
+
+// listAll adds the users and roles to t.
+func (c *Client) listAll(ctx context.Context, t *auth.Tables) (*auth.Tables, error) {
 	return call(ctx, c, longRead,
 		func(ctx context.Context, to *grpc.ClientConn) (_ *auth.Tables, err error) {
 			if t.Users, err = listUsers(ctx, pb.NewAuthClient(to)); err == nil {
@@ -86,7 +98,8 @@ func listRoles(ctx context.Context, client pb.AuthClient) (roles []auth.Role, _ 
 		}
 		role := auth.Role{Name: name}
 		for _, p := range resp.Perm {
-			if name != auth.Root {
+			// etcd stores any type, and those without a name allow nothing.
+			if name != auth.Root && p.PermType >= authpb.READ && p.PermType <= authpb.READWRITE {
 				role.Permissions = append(role.Permissions, auth.Permission{
 					Key: p.Key, RangeEnd: p.RangeEnd, Access: auth.Access(p.PermType),
 				})

@@ -51,7 +51,7 @@ func (r *reader) users() error {
 		role := auth.Role{Name: string(stored.Name)}
 		for _, p := range stored.KeyPermission {
 			if p.PermType < authpb.READ || p.PermType > authpb.READWRITE {
-				return r.corrupt("the role %.100q has an unknown permission", key)
+				continue // etcd stores any type, and these allow nothing
 			}
 			role.Permissions = append(role.Permissions, auth.Permission{
 				Key: p.Key, RangeEnd: p.RangeEnd, Access: auth.Access(p.PermType),
