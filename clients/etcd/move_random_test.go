@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -43,6 +45,7 @@ type randomMove struct {
 	t              *testing.T
 	ctx            context.Context
 	source, target *clientv3.Client
+	etcd           *process
 	// compared is the revision up to which both are known to be equal.
 	compared int64
 }
@@ -56,6 +59,7 @@ func TestMoveRandom(t *testing.T) {
 			m := &randomMove{t: t, ctx: testContext(t), compared: 1}
 			m.Rand = rand.New(rand.NewPCG(*moveSeed, uint64(i)))
 			front := startSide(t, lenientEtcd{}, 1)
+			m.etcd = front.processes[0]
 			if m.source = newClient(t, front.endpoints...); name != "direct" {
 				front = startSide(t, grpcProxy{front}, 1)
 			}
@@ -112,6 +116,8 @@ func (m *randomMove) write(c *clientv3.Client) {
 	for range 80 {
 		if m.ofKeys().send(m.ctx, c.ActiveConnection()) == nil {
 			accepted++
+		} else if !m.etcd.Running() {
+			m.t.Fatal("etcd has crashed")
 		}
 		if m.oneIn(5) {
 			_ = m.ofUsers().send(m.ctx, m.source.ActiveConnection())
@@ -211,4 +217,28 @@ func must[T any](result T, err error) func(*testing.T) T {
 		noError(t, err)
 		return result
 	}
+}
+
+// TestMoveLongKeys has keys of which two exceed a request, and then one that Miruvor can't store.
+func TestMoveLongKeys(t *testing.T) {
+	t.Parallel()
+	ctx, source := testContext(t), startSide(t, lenientEtcd{}, 1)
+	client := newClient(t, source.endpoints...)
+	for _, letter := range []string{"a", "b", "c", "d", "e"} {
+		must(client.Put(ctx, strings.Repeat(letter, 1<<20), ""))(t)
+	}
+	target := startSide(t, follower{startSide(t, grpcProxy{source}, 1)}, 1)
+	tooLong := request{"KV/Put", &pb.PutRequest{Key: make([]byte, 3<<20)}}
+	noError(t, tooLong.send(ctx, client.ActiveConnection()))
+	eventually(ctx, t, "the status names the key", func() bool {
+		status := exec.CommandContext(ctx, programs.miruvor, "status", "--endpoints",
+			target.endpoints[0])
+		out, _ := status.CombinedOutput() // it fails for the problem
+		return strings.Contains(string(out), fmt.Sprint(3<<20))
+	})
+	must(client.Delete(ctx, "\x00", clientv3.WithPrefix()))(t)
+	must(client.Compact(ctx, must(client.Put(ctx, "last", ""))(t).Header.Revision,
+		clientv3.WithCompactPhysical()))(t)
+	noError(t, target.awaitReady())
+	noError(t, target.promoteCommand(ctx, t).Run())
 }

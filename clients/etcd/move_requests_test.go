@@ -33,17 +33,15 @@ func (r requests) end() []byte { return oneOf(r, nil, nil, nil, []byte{0}, []byt
 func (r requests) lease() int64 { return oneOf[int64](r, 1, 2, -1, math.MaxInt64, math.MinInt64) }
 
 func (r requests) put() *pb.PutRequest {
-	put := &pb.PutRequest{Key: r.key(), IgnoreValue: r.oneIn(20), IgnoreLease: r.oneIn(20)}
-	if !put.IgnoreLease && r.oneIn(4) {
+	put := &pb.PutRequest{Key: r.key()}
+	if r.oneIn(4) {
 		put.Lease = r.lease()
 	}
 	size := r.IntN(4)
 	if r.oneIn(150) {
 		size = 5 << 20 // above a request's limit in Miruvor, and the size of its log entries
 	}
-	if !put.IgnoreValue {
-		put.Value = bytes.Repeat([]byte{byte(r.Uint32())}, size)
-	}
+	put.Value = bytes.Repeat([]byte{byte(r.Uint32())}, size)
 	return put
 }
 
@@ -101,6 +99,10 @@ func (r requests) ofKeys() request {
 		return request{"Lease/LeaseGrant", &pb.LeaseGrantRequest{ID: r.lease(), TTL: ttl}}
 	case n < 35:
 		return request{"Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: r.lease()}}
+	case n < 45: // not in a transaction: etcd panics if that has deleted the key
+		return request{"KV/Put", &pb.PutRequest{
+			Key: r.key(), IgnoreValue: r.oneIn(2), IgnoreLease: r.oneIn(2),
+		}}
 	case n < 80:
 		return request{"KV/Put", r.put()}
 	}

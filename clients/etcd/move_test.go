@@ -42,7 +42,8 @@ func startSide(t *testing.T, s system, nodes int) *cluster {
 	c.anyVersion = !follows
 	t.Cleanup(func() {
 		for _, p := range c.processes {
-			if p.Kill(); t.Failed() && follows {
+			crashed := !p.Running()
+			if p.Kill(); t.Failed() && (follows || crashed) {
 				t.Log(&p.output)
 			}
 		}

@@ -22,6 +22,14 @@ type Guard interface {
 // Identity names both sides. Source is 0 until one is chosen, Follower once it is promoted.
 type Identity struct{ Follower, Source kv.ClusterID }
 
+// SourceOf asks a cluster whether it is a follower, and of what. It answers without its source.
+func SourceOf(
+	ctx context.Context, read func(context.Context, kv.RangeRequest) (kv.RangeResponse, error),
+) (source kv.ClusterID, follows bool, _ error) {
+	l, err := askLineage(ctx, read)
+	return l.Source, l.isFollower(), err
+}
+
 // Unrecorded is the Guard of a source that is in no record. Its zero value accepts any cluster on
 // which the endpoints agree.
 type Unrecorded struct {

@@ -96,7 +96,7 @@ func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause 
 			return nil
 		}
 	}
-	for range pause / holdStep {
+	for range min(pause, limit-s.since(began)+holdStep) / holdStep {
 		if !s.cfg.Runtime.Sleep(ctx, holdStep) {
 			return kv.Because(kv.ErrTimeout, "%v: %v", kv.ErrTimeout, cause)
 		}

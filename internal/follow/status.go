@@ -163,7 +163,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 		}
 	}
 	if r.Mode != wire.ModePrimary {
-		st.SourceCluster, st.Strays = r.Cluster, p.status.Strays
+		st.Strays = p.status.Strays
 	}
 	st.CopiedBytes, st.TotalBytes = p.status.CopiedBytes, p.status.TotalBytes
 	p.mu.Unlock()

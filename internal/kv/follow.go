@@ -22,8 +22,6 @@ type FollowStatus struct {
 	State FollowState `json:"state"`
 	// Source has the endpoints of the cluster that it follows, or did.
 	Source []string `json:"source,omitempty"`
-	// SourceCluster is the ID of the source, 0 until the first copy. Only the node itself has it.
-	SourceCluster ClusterID `json:"-"`
 	// Strays has a sentence about each endpoint that leads elsewhere, and is not used.
 	Strays []string `json:"strays,omitempty"`
 	// Revision is the last that is replayed, SourceRevision the source's last that is known.
@@ -48,10 +46,6 @@ type FollowStatus struct {
 	SourceFence    SourceFence `json:"source_fence,omitempty"`
 	SourceRenewals int         `json:"source_renewals,omitempty"`
 }
-
-// SourceField is the number of a fixed64 field that Miruvor adds to etcd's call Status. If the
-// request has it, a follower answers with its SourceCluster. Unlike a header, it passes grpc-proxy.
-const SourceField = 50_000
 
 // Verdict says whether a follower could be promoted now, and what that would lose.
 type Verdict struct {

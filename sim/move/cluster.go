@@ -34,7 +34,8 @@ type cluster struct {
 	// mode is the latest that any node has heard of.
 	mode wire.ModeState
 	// While cuts is above 0, it does not reach its source.
-	cuts int
+	cuts    int
+	trouble trouble
 	// hidden keeps clients away.
 	hidden bool
 	// recovers is sim.Options.Recovers. While halted, no node starts.
@@ -96,7 +97,9 @@ func (c *cluster) start(n *sim.Node) {
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
 		Log:     slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
 		Renewed: func(context.Context) []kv.LeaseID { return nil },
-		Dial:    func(follow.Address) (follow.Source, error) { return &source{w: w, from: c}, nil },
+		Dial: func(to follow.Address) (follow.Source, error) {
+			return troubled{&source{w: w, from: c}, to.Guard}, nil
+		},
 		Save: func(context.Context, follow.Keep) (string, error) {
 			c.saves++
 			return "a file", nil

@@ -35,6 +35,14 @@ func TestWholeCopy(t *testing.T) {
 	runSeeds(t, RunWholeCopy, "amid a copy", "amid a revision", "old keys", "new keys")
 }
 
+func TestTrouble(t *testing.T) {
+	for seed := range suite.Size[uint64](3, 12) {
+		if r := run(t, RunTrouble, seed); r.Err != nil {
+			t.Errorf("%v\n%s", r.Err, strings.Join(r.Story, "\n"))
+		}
+	}
+}
+
 func TestHosting(t *testing.T) {
 	runSeeds(t, RunHosting,
 		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted",

@@ -8,7 +8,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -24,7 +23,7 @@ type maintenanceServer struct {
 
 // Status returns the status of the node.
 func (s *maintenanceServer) Status(
-	ctx context.Context, r *pb.StatusRequest,
+	ctx context.Context, _ *pb.StatusRequest,
 ) (*pb.StatusResponse, error) {
 	status, err := s.api.store.Status(ctx)
 	if err != nil {
@@ -38,7 +37,7 @@ func (s *maintenanceServer) Status(
 		status.Revision = max(status.Revision, s.askRevision(ctx))
 	}
 	committed, applied := indexes(status.Shards)
-	resp := &pb.StatusResponse{
+	return &pb.StatusResponse{
 		Header:           s.api.header(ctx, status.Revision),
 		Version:          Version,
 		StorageVersion:   StorageVersion,
@@ -52,19 +51,7 @@ func (s *maintenanceServer) Status(
 		IsLearner:        status.IsLearner(),
 		Errors:           statusErrors(standing, status.Alarms),
 		DowngradeInfo:    &pb.DowngradeInfo{},
-	}
-	resp.ProtoReflect().SetUnknown(sourceField(r, status.Follow))
-	return resp, nil
-}
-
-// sourceField returns the encoded kv.SourceField, or nil.
-func sourceField(r *pb.StatusRequest, f *kv.FollowStatus) []byte {
-	asked, _, _ := protowire.ConsumeTag(r.ProtoReflect().GetUnknown())
-	if asked != kv.SourceField || f == nil || f.State == kv.Primary || f.State == kv.Fenced {
-		return nil
-	}
-	tag := protowire.AppendTag(nil, kv.SourceField, protowire.Fixed64Type)
-	return protowire.AppendFixed64(tag, uint64(f.SourceCluster))
+	}, nil
 }
 
 // askRevisionTimeout limits how long Status waits for other nodes, since it must also work

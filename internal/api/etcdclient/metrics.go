@@ -21,7 +21,10 @@ func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
 	defer cancel()
 	transport := &http.Transport{TLSClientConfig: c.options.TLS.Clone(), DisableKeepAlives: true}
-	for _, endpoint := range c.options.Endpoints {
+	for i, endpoint := range c.options.Endpoints {
+		if c.surveys.latest().strays[i] != "" {
+			continue
+		}
 		if err := addMetrics(ctx, &sum, transport, endpoint); err != nil {
 			return sum, fmt.Errorf("metrics of %s: %w", endpoint, err)
 		}

@@ -1,14 +1,12 @@
 package etcdclient
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -19,7 +17,6 @@ type probe struct {
 	// err means that it has not answered.
 	err error
 	follow.Head
-	version string
 	// node is one of members. These are nil if it does not list them; proxied means that grpc-proxy
 	// lists its own.
 	node    uint64
@@ -33,10 +30,10 @@ type probe struct {
 
 // identify sets the channel's probe, by reads only.
 func (ch *channel) identify(ctx context.Context, want follow.Identity, own *kv.RangeResponse) {
-	if ch.err = ch.readStatus(ctx, want.Follower); ch.err != nil || ch.loop != "" {
+	if ch.err = ch.findLoop(ctx, want.Follower); ch.err != nil || ch.loop != "" {
 		return // a read of keys would come back to this client
 	}
-	resp, err := try(ctx, ch, quickRead, unary[pb.RangeResponse]("KV/Range", headRequest(0)))
+	resp, err := ch.read(ctx, headRequest(0))
 	if ch.Head, ch.err = headOf(resp), err; ch.err == nil {
 		ch.err = ch.readMembers(ctx)
 	}
@@ -45,19 +42,23 @@ func (ch *channel) identify(ctx context.Context, want follow.Identity, own *kv.R
 	}
 }
 
-// readStatus finds loops. An ID alone shows none: clusters with equal settings have the same.
-func (ch *channel) readStatus(ctx context.Context, follower kv.ClusterID) error {
-	req := new(pb.StatusRequest)
-	tag := protowire.AppendTag(nil, kv.SourceField, protowire.Fixed64Type)
-	req.ProtoReflect().SetUnknown(protowire.AppendFixed64(tag, 0))
-	st, err := try(ctx, ch, quickRead, unary[pb.StatusResponse]("Maintenance/Status", req))
-	ch.version = st.GetVersion()
-	field, follows := bytes.CutPrefix(st.ProtoReflect().GetUnknown(), tag)
-	switch source, _ := protowire.ConsumeFixed64(field); {
+func (ch *channel) read(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return try(ctx, ch, quickRead, unary[pb.RangeResponse]("KV/Range", req))
+}
+
+// findLoop sets loop. An ID alone shows none: clusters with equal settings have the same.
+func (ch *channel) findLoop(ctx context.Context, follower kv.ClusterID) error {
+	var resp *pb.RangeResponse
+	read := func(ctx context.Context, req kv.RangeRequest) (_ kv.RangeResponse, err error) {
+		resp, err = ch.read(ctx, rangeRequest(&req))
+		return *rangeResponse(&req, resp), err
+	}
+	source, follows, err := follow.SourceOf(ctx, read)
+	switch {
 	case !follows || follower == 0:
-	case kv.ClusterID(st.GetHeader().GetClusterId()) == follower:
+	case headOf(resp).Cluster == follower:
 		ch.loop = "leads to the follower itself"
-	case kv.ClusterID(source) == follower:
+	case source == follower:
 		ch.loop = "leads to a follower of this follower"
 	}
 	return err
@@ -89,8 +90,8 @@ func (ch *channel) compareHistory(ctx context.Context, own *kv.RangeResponse) er
 		return nil
 	}
 	first := own.KVs[0]
-	resp, err := try(ctx, ch, quickRead, unary[pb.RangeResponse]("KV/Range",
-		&pb.RangeRequest{Key: first.Key, Revision: int64(own.Revision), KeysOnly: true}))
+	resp, err := ch.read(ctx,
+		&pb.RangeRequest{Key: first.Key, Revision: int64(own.Revision), KeysOnly: true})
 	switch {
 	case errors.Is(err, kv.ErrCompacted):
 	case err != nil:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
 	"github.com/miruvor/miruvor/internal/follow"
@@ -15,14 +16,19 @@ import (
 // stream is a Watch as a follow.Stream.
 type stream struct {
 	*Watch
-	client *Client
+	client  *Client
+	version string
 }
 
 // Watch implements follow.Source.
 func (c *Client) Watch(ctx context.Context, from kv.Revision) (follow.Stream, error) {
+	var version string
 	ch, err := call(ctx, c, quickRead,
 		func(ctx context.Context, conn *grpc.ClientConn) (*channel, error) {
-			_, err := awaitApplied(ctx, conn) // which tests the token
+			st, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+			if version = st.GetVersion(); err == nil {
+				_, err = awaitApplied(ctx, conn) // which tests the token
+			}
 			return channelOf(ctx), err
 		})
 	if err != nil {
@@ -34,7 +40,7 @@ func (c *Client) Watch(ctx context.Context, from kv.Revision) (follow.Stream, er
 	}
 	select {
 	case <-w.answered:
-		return stream{w, c}, nil
+		return stream{w, c, version}, nil
 	case <-time.After(quickRead.timeout):
 		w.Close()
 		return nil, kv.Because(kv.ErrNoLeader, "the source does not confirm the watch")
@@ -49,7 +55,7 @@ func isEarly(version string) bool {
 }
 
 func (s stream) Progress() {
-	if !isEarly(s.through.version) && !s.through.proxied { // grpc-proxy only logs an error
+	if !isEarly(s.version) && !s.through.proxied { // grpc-proxy only logs an error
 		s.Watch.Progress()
 	}
 }

@@ -52,6 +52,9 @@ func (s *survey) hasChanged() bool { return slices.ContainsFunc(s.channels, (*ch
 
 func (s *survey) describeStrays() (list []string) {
 	for i, why := range s.strays {
+		if errors.Is(s.channels[i].err, kv.ErrNotReady) && s.acceptsAny(0) {
+			why = "refuses the user whom the source accepts"
+		}
 		if why != "" {
 			list = append(list, s.channels[i].endpoint+" "+why)
 		}
