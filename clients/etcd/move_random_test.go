@@ -164,7 +164,8 @@ func (m *randomMove) keys(c *clientv3.Client, at int64) (list []string) {
 	return list
 }
 
-// history lists the last event of each key in each new revision. Miruvor sends no others.
+// history lists the last event of each key in each new revision, at the place of the first.
+// Miruvor sends no others.
 func (m *randomMove) history(c *clientv3.Client, through int64) (list []string) {
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
@@ -172,12 +173,11 @@ func (m *randomMove) history(c *clientv3.Client, through int64) (list []string) 
 	for resp := range c.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(m.compared+1)) {
 		for _, e := range resp.Events {
 			id := fmt.Sprint(e.Kv.ModRevision, " ", string(e.Kv.Key))
-			if earlier, again := places[id]; again {
-				list[earlier] = ""
+			if _, again := places[id]; !again {
+				places[id], list = len(list), append(list, "")
 			}
-			places[id], list = len(list), append(list, describeEvent(e))
-			if e.Kv.ModRevision == through {
-				return slices.DeleteFunc(list, func(e string) bool { return e == "" })
+			if list[places[id]] = describeEvent(e); e.Kv.ModRevision == through {
+				return list
 			}
 		}
 	}

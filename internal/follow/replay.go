@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"errors"
+	"sort"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -31,8 +32,11 @@ const (
 
 // addResponse adds the new revisions of a response to the batch.
 func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err error) {
-	for events := range kv.ByRevision(resp.Events) {
-		switch rev := events[0].KV.ModRevision; {
+	// kv.ByRevision would drop the earlier events of a key, which spare resolve its reads.
+	for rest, n := resp.Events, 0; len(rest) > 0; rest = rest[n:] {
+		rev := rest[0].KV.ModRevision
+		n = sort.Search(len(rest), func(i int) bool { return rest[i].KV.ModRevision > rev })
+		switch events := rest[:n]; {
 		case rev == s.position:
 			err = s.checkRepeated(ctx, &events[len(events)-1]) // others may be overwritten
 		case rev > s.position:
