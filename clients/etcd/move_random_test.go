@@ -194,7 +194,8 @@ func (m *randomMove) timesToLive(c *clientv3.Client) (list []string) {
 	return list
 }
 
-// users lists users and roles, but no permissions of unknown types. They may change meanwhile.
+// users lists users and roles, which may change meanwhile. It leaves out the permissions that
+// have no effect: those of root, and of unknown types.
 func (m *randomMove) users(c *clientv3.Client) (list []string) {
 	for _, name := range must(c.UserList(m.ctx))(m.t).Users {
 		if user, err := c.UserGet(m.ctx, name); err == nil {
@@ -202,9 +203,10 @@ func (m *randomMove) users(c *clientv3.Client) (list []string) {
 		}
 	}
 	for _, name := range must(c.RoleList(m.ctx))(m.t).Roles {
-		if role, err := c.RoleGet(m.ctx, name); err == nil {
+		list = append(list, name)
+		if role, err := c.RoleGet(m.ctx, name); err == nil && name != "root" {
 			isUnknown := func(p *authpb.Permission) bool { return p.PermType > authpb.READWRITE }
-			list = append(list, fmt.Sprint(name, slices.DeleteFunc(role.Perm, isUnknown)))
+			list = append(list, fmt.Sprint(slices.DeleteFunc(role.Perm, isUnknown)))
 		}
 	}
 	return list
