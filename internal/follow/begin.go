@@ -78,13 +78,14 @@ func (s *Store) applySetting(ctx context.Context) error {
 		return nil
 	case s.setting.Load() == ignored && (r.Left == kv.SourceGone || len(r.Stays) == 0):
 		return nil
+	case r.Epoch > 0 || s.layout().HasTenants || s.layout().RestoredAt > 0:
+		return s.askEndpoints(ctx, r)
 	}
-	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: lineageKey, CountOnly: true})
-	if err != nil {
+	switch err := s.checkNew(ctx); {
+	case errors.Is(err, kv.ErrInvalid):
+		return s.askEndpoints(ctx, r)
+	case err != nil:
 		return err
-	}
-	if r.Epoch > 0 || own.Revision > kv.FirstRevision || s.layout().HasTenants {
-		return s.askEndpoints(ctx, r, own.Revision)
 	}
 	if _, err = s.write(ctx, record{Mode: wire.ModeCopying, Source: s.cfg.Endpoints}); err == nil {
 		s.setting.Store(obeyed)
@@ -92,15 +93,15 @@ func (s *Store) applySetting(ctx context.Context) error {
 	return err
 }
 
-// askEndpoints applies the setting to a primary that has data up to a revision.
-func (s *Store) askEndpoints(ctx context.Context, r *record, at kv.Revision) error {
+// askEndpoints applies the setting to a primary that has data.
+func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	stays := r.letsStay(s.cfg.Endpoints)
 	other, silence := s.meet(ctx, Address{Endpoints: s.cfg.Endpoints})
 	if silence != nil {
 		silence = fmt.Errorf("%w: %s", errUnanswered, silence.Error())
 	}
 	switch {
-	case silence == nil && other.succeeds(r, at, !stays):
+	case silence == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
 		err := s.stepDown(ctx, r, other.Fence)
 		if err == nil {
 			s.setting.Store(obeyed)
@@ -116,7 +117,7 @@ func (s *Store) askEndpoints(ctx context.Context, r *record, at kv.Revision) err
 	case silence != nil:
 		return silence
 	default:
-		return s.errNotNew(at)
+		return s.errNotNew()
 	}
 	if s.setting.Swap(ignored) != ignored {
 		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
@@ -170,13 +171,13 @@ func (s *Store) layout() Layout {
 func (s *Store) checkNew(ctx context.Context) error {
 	resp, err := s.Node.Range(ctx, kv.RangeRequest{CountOnly: true})
 	if err == nil && resp.Revision > kv.FirstRevision {
-		return s.errNotNew(resp.Revision)
+		return s.errNotNew()
 	}
 	return err
 }
 
-func (s *Store) errNotNew(at kv.Revision) error {
-	return kv.Invalid("this %s has data, at revision %d, and only a new one can follow a source "+
-		"that has not taken over from it; %s", s.noun(), int64(at), s.either("start it with "+
-		"empty data directories, or without --follow", "delete it first"))
+func (s *Store) errNotNew() error {
+	return kv.Invalid("this %s has data, and only a new one can follow a source that has not "+
+		"taken over from it; %s", s.noun(), s.either("start it with empty data directories, or "+
+		"without --follow", "delete it first"))
 }

@@ -31,6 +31,8 @@
 //  5. A write that the fence refuses had no effect. It is held, and repeated on the side that
 //     takes writes next.
 //  6. After the first copy, the shard has whole keys, or the staged parts that make them whole.
+//  7. A fence is raised only within the time of its promotion, once after a forced one, or on
+//     request. One that an operator has disarmed is reported.
 //
 // Source: decisions 46 and 56 (docs/decisions).
 package follow

@@ -143,7 +143,7 @@ func (s *Store) fenceSelf(ctx context.Context, r *record, f fenceID) (err error)
 func (r *record) draining(f fenceID) record {
 	return record{
 		Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
-		Lifted: r.Lifted, Stays: union(r.Stays, r.Source),
+		Began: max(r.Began, r.Last), Lifted: r.Lifted, Stays: union(r.Stays, r.Source),
 	}
 }
 
@@ -158,7 +158,7 @@ func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 		return false, err
 	}
 	_, _, err = s.set(ctx, record{
-		Epoch: r.Epoch, Generation: r.Generation, Lifted: r.liftedWithFence(),
+		Epoch: r.Epoch, Generation: r.Generation, Began: r.Began, Lifted: r.liftedWithFence(),
 		Stays: union(r.Stays, s.situation(r).settings()),
 	})
 	return err == nil, err

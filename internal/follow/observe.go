@@ -67,7 +67,7 @@ func (s *Store) lookAt(
 		}
 		return "", head, err
 	}
-	if slices.Contains(alarms, r.Fence.alarm()) && !r.Forced { // else it may be half raised
+	if slices.ContainsFunc(alarms, r.isFirmFence) {
 		return kv.SourceFenced, head, nil
 	}
 	// It drops the fence when it begins to follow, so this is asked second.
@@ -86,6 +86,13 @@ func (s *Store) lookAt(
 		return "", head, kv.Invalid("the old source's address leads to cluster %v", head.Cluster)
 	}
 	return kv.SourceWritable, head, nil
+}
+
+// isFirmFence reports whether an alarm is a fence, of any follower, and not one of this cluster's
+// that may be half raised.
+func (r *record) isFirmFence(a kv.Alarm) bool {
+	f := fenceOf(a)
+	return f != 0 && (!r.Forced || f != r.Fence && !slices.Contains(r.Lifted, f))
 }
 
 // fenceOld fences the old source of a primary, unless r is outdated.

@@ -51,6 +51,8 @@ type record struct {
 	// held writes.
 	Last        kv.Revision `json:"last,omitempty"`
 	PauseMillis int64       `json:"pause_ms,omitempty"`
+	// Began is the highest Last from before the cluster was fenced.
+	Began kv.Revision `json:"began,omitempty"`
 	// Loss is what was known when the promotion was forced.
 	Loss *Loss `json:"loss,omitempty"`
 	// Left is what was last seen of a primary's old source.

@@ -21,6 +21,9 @@ const (
 
 // errCopying is not held: the caller's rights were checked before the source's users arrived.
 func (s *Store) errCopying() error {
+	if own, _ := s.Facts(); own.Problems[taskBegin] != "" {
+		return kv.Because(kv.ErrNotReady, "%v", errUnanswered)
+	}
 	return kv.Because(kv.ErrNotReady, "the %s is copying its source; see %s", s.noun(),
 		s.statusCommand())
 }

@@ -104,7 +104,7 @@ func (s *session) checkSource(ctx context.Context, head Head) (err error) {
 		if _, err = liftFences(ctx, s.link, r); errors.Is(err, errOtherFence) {
 			return nil
 		}
-	case !r.Fence.isOf(head.Cluster):
+	case !r.Fence.isOf(head.Cluster) && !hasRaised(ctx, s.link, r.Fence):
 		err = errNotSuccessor
 	default:
 		if _, err = s.link.Txn(ctx, probe); err != nil {

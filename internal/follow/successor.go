@@ -53,16 +53,16 @@ func (s *Store) sharesVersion(ctx context.Context, source Source) (bool, error) 
 	}), err
 }
 
-// succeeds reports whether c has taken over from a primary that is at a revision. If its fence was
-// disarmed here, the operator has gone back, and has to ask anew.
-func (c counterpart) succeeds(r *record, at kv.Revision, asked bool) bool {
+// succeeds reports whether c has taken over from a primary, which may have been restored.
+// If its fence was disarmed here, the operator has gone back, and has to ask anew.
+func (c counterpart) succeeds(r *record, restoredAt kv.Revision, asked bool) bool {
 	switch {
 	case c.State != kv.Primary || !c.descends:
 		return false
 	case slices.Contains(r.Lifted, c.Fence):
 		return asked
 	}
-	return at < c.RaisedTo // else this cluster has taken over from c since
+	return max(r.Last, r.Began, restoredAt) < c.RaisedTo // else it has taken over from c since
 }
 
 // stepDown raises a successor's fence here. A session then saves the keys, and follows.
@@ -77,17 +77,20 @@ func (s *Store) yieldTo(ctx context.Context, to Address) error {
 	if err != nil || r.Mode != wire.ModePrimary {
 		return err
 	}
-	at, err := s.await(ctx, 0)
-	if err != nil {
-		return err
-	}
 	switch other, err := s.meet(ctx, to); {
 	case err != nil:
 		return kv.Invalid("can't follow: %v", err)
-	case other.succeeds(r, at, true):
+	case other.succeeds(r, 0, true):
 		return s.stepDown(ctx, r, other.Fence)
 	}
 	return nil
+}
+
+// hasRaised reports whether a cluster says that it was promoted with a fence. A recovery may have
+// changed its ID since.
+func hasRaised(ctx context.Context, source Source, f fenceID) bool {
+	theirs, _ := askLineage(ctx, source.Range)
+	return theirs.State == kv.Primary && theirs.Fence == f
 }
 
 // followSuccessor is the step of a fenced cluster that has a source.
@@ -103,10 +106,8 @@ func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	switch other, err := askLineage(ctx, source.Range); {
-	case err != nil:
-		return err
-	case other.State != kv.Primary || other.Fence != r.Fence:
+	switch {
+	case !hasRaised(ctx, source, r.Fence):
 		return errNotSuccessor
 	case r.Mode == wire.ModeDraining: // stepDown was interrupted
 		return d.fenceSelf(ctx, r, r.Fence)

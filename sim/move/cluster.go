@@ -94,7 +94,7 @@ func (c *cluster) startAll() {
 func (c *cluster) start(n *sim.Node) {
 	w, p := c.w, &process{w: c.w, cluster: c, node: n, life: new(life), tenant: c.tenant}
 	cfg := follow.Config{
-		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
+		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w.newClock(),
 		Log:     slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
 		Renewed: func(context.Context) []kv.LeaseID { return nil },
 		Dial: func(to follow.Address) (follow.Source, error) {

@@ -43,6 +43,8 @@ func TestTrouble(t *testing.T) {
 	}
 }
 
+func TestFence(t *testing.T) { runSeeds(t, RunFence) }
+
 func TestHosting(t *testing.T) {
 	runSeeds(t, RunHosting,
 		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted",

@@ -33,6 +33,8 @@ type world struct {
 	// calm means that no fault begins. faults counts those that have not ended.
 	calm   bool
 	faults int
+	// clocksDiffer gives each new process a wrong clock.
+	clocksDiffer bool
 	// writes are the requests that may change keys, even if their callers have given up.
 	writes []*task
 }

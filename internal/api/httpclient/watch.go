@@ -101,10 +101,11 @@ func (w *watch) run(conn *connection) {
 	w.stream.end(w)
 }
 
-// isRefusal reports whether err says that the user may not watch. A retry does not change
-// that.
+// isRefusal reports whether err says that the user may not watch, or that another cluster has
+// taken over. A retry does not change that.
 func isRefusal(err error) bool {
-	return errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
+	return errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated) ||
+		errors.Is(err, kv.ErrFenced)
 }
 
 // errReopen ends a connection in order to open another.

@@ -31,6 +31,7 @@ var runbooks = []runbook{
 	{"replace disk", "replace.md: Replace a disk or a machine", replaceDisk},
 	{"replace node", "replace.md: Replace a node under a new name", replaceNode},
 	{"move in", "move-in.md: Move in without stopping", moveIn},
+	{"way back", "standby.md: Bring the old primary back", loseAndRepairPrimary},
 	{"undo", "undo.md: Undo a mistake", undoMistake},
 	{"upgrade", "upgrade.md: Upgrade a cluster", upgrade},
 }

@@ -1,0 +1,69 @@
+package follow
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
+)
+
+// fencedEtcd has the leases 1 to 3, which it renews and never revokes.
+type fencedEtcd struct {
+	Source
+	renewedAt [4]time.Time
+}
+
+func (*fencedEtcd) Range(context.Context, kv.RangeRequest) (kv.RangeResponse, error) {
+	return kv.RangeResponse{}, nil
+}
+
+func (*fencedEtcd) Leases(context.Context) (kv.LeaseList, error) {
+	return kv.LeaseList{IDs: []kv.LeaseID{1, 2, 3}}, nil
+}
+
+func (e *fencedEtcd) LeaseTimeToLive(_ context.Context, id kv.LeaseID, _ bool) (kv.Lease, error) {
+	return kv.Lease{ID: id, TTL: int64(12 - time.Since(e.renewedAt[id]).Seconds())}, nil
+}
+
+func newFencedEtcd() (*fencedEtcd, *Store) {
+	now, s := time.Now(), &Store{cfg: Config{Runtime: sched.RealTime{}}}
+	s.cfg.Renewed = func(context.Context) []kv.LeaseID { return s.Renewed() }
+	return &fencedEtcd{renewedAt: [4]time.Time{1: now, now, now}}, s
+}
+
+func TestDryRunFindsDirectRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newFencedEtcd()
+		l := link{Source: e, store: s, record: &record{}}
+		found, err := l.findClients(t.Context(), func() error {
+			time.Sleep(3500 * time.Millisecond)
+			e.renewedAt[1], e.renewedAt[2] = time.Now(), time.Now()
+			s.renewals.add(kv.Lease{ID: 2, TTL: 12}, time.Now())
+			return nil
+		})
+		if err != nil || found.Leases != 2 || found.Watches != nil ||
+			!slices.Equal(found.IDs, []string{"0000000000000001"}) {
+			t.Errorf("%+v, %v", found, err)
+		}
+	})
+}
+
+func TestRenewalBehindFenceCountsUntilTheLeaseEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newFencedEtcd()
+		d := driver{Store: s}
+		for i, want := range []int{0, 1, 1, 1, 0} {
+			if i == 1 {
+				e.renewedAt[1] = time.Now()
+			}
+			if got := d.renewedBehindFence(t.Context(), e); got != want {
+				t.Errorf("look %d finds %d, want %d", i, got, want)
+			}
+			time.Sleep(renewalsPause)
+		}
+	})
+}

@@ -1,0 +1,169 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+func (c *cluster) awaitSource(want kv.SourceFence) {
+	c.t.Helper()
+	c.await(string(want), func(st *kv.FollowStatus) bool { return st.SourceFence == want })
+}
+
+// awaitObstacle waits for a verdict with an obstacle that has a text, or else with none.
+func (c *cluster) awaitObstacle(text string) {
+	c.t.Helper()
+	c.await("the obstacle "+text, func(st *kv.FollowStatus) bool {
+		return st.Verdict != nil && st.Verdict.Promotable == (text == "") &&
+			strings.Contains(strings.Join(st.Verdict.Obstacles, ""), text)
+	})
+}
+
+// loseTo stops a primary after a write that its standby lacks, and promotes that by force.
+func (c *cluster) loseTo(standby *cluster) {
+	standby.list(0)
+	standby.stop()
+	c.put("lost in " + c.config.Name)
+	c.stop()
+	if loss := standby.start().promote(follow.Request{Force: true}).Loss; !loss.CurrentAt.IsZero() {
+		c.t.Errorf("after a restart it claims %+v", loss)
+	}
+}
+
+func (c *cluster) requireLostWriteSaved() {
+	c.t.Helper()
+	found := false
+	for _, path := range must(filepath.Glob(filepath.Join(c.config.Dir, "before-start-*.db"))) {
+		file := strings.NewReader(string(must(os.ReadFile(path))))
+		must(etcdfile.Read(path, file, etcdfile.Sink{Version: func(v *etcdfile.Version) error {
+			found = found || string(v.Key) == "lost in "+c.config.Name
+			return nil
+		}}))
+	}
+	if !found {
+		c.t.Error("no file has the lost write")
+	}
+}
+
+func (c *cluster) returnAsStandbyOf(primary *cluster) {
+	c.t.Helper()
+	if rev, err := c.follows(primary).start().tryPut("early", 0); err == nil &&
+		rev < primary.list(0).Revision {
+		c.t.Errorf("it takes a write of its own, at %v", rev)
+	}
+	c.awaitObstacle("")
+	c.requireEqual(primary, primary.put("new"))
+	c.requireLostWriteSaved()
+}
+
+func TestRepairedPrimariesFollow(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	a.loseTo(b)
+	a.returnAsStandbyOf(b)
+	b.awaitSource(kv.SourceFollows)
+	b.loseTo(a)
+	b.config.Client = "127.0.0.1:0" // so a can't fence it, and its follow is the old one
+	b.returnAsStandbyOf(a)
+}
+
+func TestRecoveredPrimaryFollowsRecoveredSuccessor(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	a.put("shared")
+	b := newCluster(t, "b").follows(a).start()
+	a.loseTo(b)
+	b.stop()
+	must(repair.Recover(a.config.Dir))
+	must(repair.Recover(b.config.Dir))
+	a.returnAsStandbyOf(b.start())
+	b.awaitSource(kv.SourceFollows)
+}
+
+func TestSplitPrimarySavesItsKeys(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a")
+	a.config.InitialShards = 2
+	b := newCluster(t, "b").follows(a.start()).start()
+	a.loseTo(b)
+	a.follows(b).start().await("the advice", func(st *kv.FollowStatus) bool {
+		return st.State == kv.Fenced && strings.Contains(st.Problem, "aside")
+	})
+	a.requireLostWriteSaved()
+	a.stop()
+	a.config.Dir, a.config.InitialShards = t.TempDir(), 1
+	a.start().requireEqual(b, b.put("new"))
+}
+
+func TestFencedWatchesEnd(t *testing.T) {
+	t.Parallel()
+	a, h := newCluster(t, "a").start(), newTenantHost(t, "h")
+	shop := h.create("shop", kvjson.TenantChange{})
+	b := newCluster(t, "b").follows(a).start()
+	h.create("next", h.asSource("shop"))
+	h.awaitTenant("next", kv.Following, "")
+	watches := []kv.WatchStream{a.watch(0), shop.watch(0)}
+	if found := b.promote(follow.Request{}).Clients.Watches; found == nil || *found == 0 {
+		t.Error("the promotion does not report the watch")
+	}
+	must(h.root.PromoteTenant(t.Context(), "next", follow.Request{}))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, watch := range watches {
+		var err error
+		for err == nil {
+			_, err = watch.Next(ctx)
+		}
+		if watch.Close(); !errors.Is(err, kv.ErrFenced) {
+			t.Errorf("a watch ends with %v", err)
+		}
+	}
+}
+
+func TestOldAddressLeadsElsewhere(t *testing.T) {
+	t.Parallel()
+	a, other := newCluster(t, "a").start(), newCluster(t, "other")
+	b := newCluster(t, "b").follows(a).start()
+	b.promote(follow.Request{})
+	b.awaitSource(kv.SourceFenced)
+	a.stop()
+	other.config.Client = a.config.Client
+	other.start()
+	b.awaitSource(kv.SourceWasFenced)
+	b.stop()
+	b.start().put("follow has stayed")
+	if _, err := b.Promote(t.Context(), follow.Request{Fence: true}); err == nil {
+		t.Error("it has fenced another cluster")
+	}
+	other.put("not fenced")
+	b.promote(follow.Request{SourceGone: true})
+	b.awaitSource(kv.SourceGone)
+}
+
+func TestVerdictTurnsBad(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	newCluster(t, "c").follows(b).start().awaitObstacle("can't be fenced")
+	b.awaitObstacle("")
+	a.stop()
+	b.awaitObstacle(a.config.Client)
+	loss := b.promote(follow.Request{Force: true}).Loss
+	b.stop()
+	if again := b.start().promote(follow.Request{}); loss.CurrentAt.IsZero() ||
+		!again.Loss.CurrentAt.Equal(loss.CurrentAt) || again.SourceFence != kv.SourceUnknown {
+		t.Errorf("first %+v, then %+v with %+v", loss, again, again.Loss)
+	}
+}
