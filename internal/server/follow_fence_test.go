@@ -3,6 +3,8 @@ package server_test
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -160,6 +162,11 @@ func TestVerdictTurnsBad(t *testing.T) {
 	b.awaitObstacle("")
 	a.stop()
 	b.awaitObstacle(a.config.Client)
+	resp := must(http.Get("http://" + b.config.Client + "/metrics"))
+	defer func() { _ = resp.Body.Close() }()
+	if !strings.Contains(string(must(io.ReadAll(resp.Body))), "\nmiruvor_follow_promotable 0\n") {
+		t.Error("the metric does not tell")
+	}
 	loss := b.promote(follow.Request{Force: true}).Loss
 	b.stop()
 	if again := b.start().promote(follow.Request{}); loss.CurrentAt.IsZero() ||

@@ -66,6 +66,14 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"|| !pushed.Partial || BUG {", "not whole",
 	},
 	{
+		"disarmed-promotion-resumes", "follow/deadline.go", "case !d.isInTime():",
+		"case !d.isInTime() && !BUG:", "fenced",
+	},
+	{
+		"disarmed-fence-is-raised", "follow/observe.go", "SourceWritable && r.Forced &&",
+		"SourceWritable && (r.Forced || BUG) &&", "fenced",
+	},
+	{
 		"hosting-no-fence", "core/replica/fence.go", "from.MapVersion != 0 &&",
 		"!BUG && from.MapVersion != 0 &&", lost,
 	},
@@ -105,7 +113,7 @@ var mutations = []struct{ name, file, old, new, want string }{
 }
 
 // hunters has the test for each first word of a bug's name, unless that is TestSeeds.
-var hunters = map[string]string{"hosting": "Hosting", "whole": "WholeCopy"}
+var hunters = map[string]string{"disarmed": "Fence", "hosting": "Hosting", "whole": "WholeCopy"}
 
 // huntFrom has the first seeds for bugs that few seeds find.
 var huntFrom = map[string]int{

@@ -1,0 +1,27 @@
+package etcdclient
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/follow"
+)
+
+func TestMetrics(t *testing.T) {
+	for page, want := range map[string]follow.Metrics{
+		"etcd_debugging_mvcc_watcher_total 1e+06":       {Watches: 2e6},
+		"miruvor_ready 1":                               {IgnoresFence: true},
+		"miruvor_follow_lag_seconds 0\nmiruvor_ready 1": {},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintln(w, page)
+		}))
+		c := Client{options: Options{Endpoints: []string{s.URL, s.URL}}}
+		if got, err := c.Metrics(t.Context()); got != want || err != nil {
+			t.Errorf("%q: %+v, %v", page, got, err)
+		}
+		s.Close()
+	}
+}

@@ -1,0 +1,28 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func TestPromotionTroubles(t *testing.T) {
+	for want, f := range map[string]kv.FollowStatus{
+		"[the cluster can't be promoted: an alarm]": {
+			Verdict: &kv.Verdict{Obstacles: []string{"an alarm"}},
+		},
+		"[the old source takes writes":       {SourceFence: kv.SourceWritable},
+		"[clients still renew":               {SourceFence: kv.SourceFenced, SourceRenewals: 1},
+		"[] [the old source may take writes": {State: kv.Primary, SourceFence: kv.SourceUnknown},
+		"[] []":                              {State: kv.Primary, SourceFence: kv.SourceWasFenced},
+	} {
+		sound := kv.FollowStatus{State: f.State, Verdict: &kv.Verdict{Promotable: true}}
+		v := View{Follow: MergeFollow(&sound, &f)}
+		v.diagnoseFollow()
+		if got := fmt.Sprint(v.Troubles, v.Warnings); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
