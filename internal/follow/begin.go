@@ -5,31 +5,35 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// How far a node with Config.Endpoints has come in begin.
-const (
-	undecided int32 = iota
-	// obeyed: the cluster is no primary, or has not been one since the node started.
-	obeyed
-	// ignored: the setting is left over, and the cluster serves by itself.
-	ignored
-)
+// setting is what a node has made of Config.Endpoints.
+type setting struct {
+	// ignored means that they are left over, and the cluster serves by itself.
+	ignored atomic.Bool
+	// obeyedAt is the first epoch that the node has seen without writes of its own, or 0.
+	obeyedAt atomic.Uint64
+}
 
-// isNew reports whether the cluster may have to follow, and has not begun. It serves no client.
+// note takes note of a record, before that is published.
+func (s *setting) note(r *record) {
+	if !r.Mode.TakesWrites() {
+		s.obeyedAt.CompareAndSwap(0, r.Epoch)
+	}
+}
+
+// isNew reports whether the cluster may have to follow, and has not begun at an epoch. It serves no
+// client then.
 func (s *Store) isNew(epoch uint64) bool {
-	if len(s.cfg.Endpoints) == 0 {
+	if len(s.cfg.Endpoints) == 0 || s.setting.ignored.Load() {
 		return false
 	}
-	setting := s.setting.Load()
-	if setting == undecided {
-		mode, _ := s.Mode()
-		return epoch == 0 || mode == wire.ModePrimary
-	}
-	return setting == obeyed && epoch == 0
+	at := s.setting.obeyedAt.Load()
+	return at == 0 || epoch < at
 }
 
 // begin finds out what Config.Endpoints ask of a primary:
@@ -52,7 +56,7 @@ func (s *Store) begin(ctx context.Context) error {
 			}
 		}
 		pause, problem := stepPause, err
-		if s.setting.Load() == ignored {
+		if s.setting.ignored.Load() {
 			pause, problem = 2*pollPause, nil
 		}
 		if !errors.Is(problem, errUnanswered) {
@@ -73,10 +77,11 @@ func (s *Store) applySetting(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case r.Mode != wire.ModePrimary:
-		s.setting.Store(obeyed)
+	case s.setting.obeyedAt.Load() > 0:
 		return nil
-	case s.setting.Load() == ignored && (r.Left == kv.SourceGone || len(r.Stays) == 0):
+	case r.Mode == wire.ModeDraining:
+		return s.fenceSelf(ctx, r, r.Fence)
+	case s.setting.ignored.Load() && (r.Left == kv.SourceGone || len(r.Stays) == 0):
 		return nil
 	case r.Epoch > 0 || s.layout().HasTenants || s.layout().RestoredAt > 0:
 		return s.askEndpoints(ctx, r)
@@ -87,9 +92,7 @@ func (s *Store) applySetting(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	if _, err = s.write(ctx, record{Mode: wire.ModeCopying, Source: s.cfg.Endpoints}); err == nil {
-		s.setting.Store(obeyed)
-	}
+	_, err = s.write(ctx, record{Mode: wire.ModeCopying, Source: s.cfg.Endpoints})
 	return err
 }
 
@@ -102,11 +105,7 @@ func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	}
 	switch {
 	case silence == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
-		err := s.stepDown(ctx, r, other.Fence)
-		if err == nil {
-			s.setting.Store(obeyed)
-		}
-		return err
+		return s.stepDown(ctx, r, other.Fence)
 	case stays:
 	case other.isFollower(), other.isFenced, silence != nil && s.isAsRestored(ctx):
 		next := *r
@@ -119,7 +118,7 @@ func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	default:
 		return s.errNotNew()
 	}
-	if s.setting.Swap(ignored) != ignored {
+	if !s.setting.ignored.Swap(true) {
 		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
 	}
 	return silence

@@ -134,6 +134,7 @@ func (s *Store) learn(state wire.ModeState) (*record, error) {
 	if err := json.Unmarshal(state.Data, r); err != nil && r.Epoch > 0 {
 		return nil, fmt.Errorf("%w: the state of following: %w", kv.ErrCorrupt, err)
 	}
+	s.setting.note(r)
 	for {
 		before := s.known.Load()
 		if before != nil && before.Epoch >= r.Epoch {

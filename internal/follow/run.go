@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
-	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const (
@@ -116,7 +115,7 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 		}
 		_, err = d.write(ctx, r.calledOff(why))
 	case len(d.endpoints(r)) == 0:
-	case r.state() == kv.Fenced:
+	case r.Mode == wire.ModeFenced:
 		err = d.followSuccessor(ctx, r)
 	case r.Mode.Replays():
 		err = d.runSession(ctx, r)

@@ -25,8 +25,7 @@ type Store struct {
 	known atomic.Pointer[record]
 	// quietAt is a time at which no promotion was under way, nil if the node knows none.
 	quietAt atomic.Pointer[time.Time]
-	// setting is undecided, obeyed or ignored.
-	setting atomic.Int32
+	setting setting
 
 	// tenant is nil for a cluster.
 	tenant *tenant

@@ -74,8 +74,11 @@ func (s *Store) stepDown(ctx context.Context, r *record, f fenceID) error {
 // yieldTo lets a primary step down if an address leads to its successor.
 func (s *Store) yieldTo(ctx context.Context, to Address) error {
 	r, err := s.read(ctx)
-	if err != nil || r.Mode != wire.ModePrimary {
+	switch {
+	case err != nil || !r.Mode.TakesWrites():
 		return err
+	case r.Mode == wire.ModeDraining:
+		return s.fenceSelf(ctx, r, r.Fence)
 	}
 	switch other, err := s.meet(ctx, to); {
 	case err != nil:
@@ -95,7 +98,7 @@ func hasRaised(ctx context.Context, source Source, f fenceID) bool {
 
 // followSuccessor is the step of a fenced cluster that has a source.
 func (d *driver) followSuccessor(ctx context.Context, r *record) error {
-	if r.Mode == wire.ModeFenced && !d.layout().HasSplit {
+	if !d.layout().HasSplit {
 		return d.runSession(ctx, r)
 	}
 	if r.StartedOver != "" {
@@ -106,11 +109,8 @@ func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	switch {
-	case !hasRaised(ctx, source, r.Fence):
+	if !hasRaised(ctx, source, r.Fence) {
 		return errNotSuccessor
-	case r.Mode == wire.ModeDraining: // stepDown was interrupted
-		return d.fenceSelf(ctx, r, r.Fence)
 	}
 	name, err := d.cfg.Save(ctx, KeepAlways)
 	if err != nil {
