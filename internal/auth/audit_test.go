@@ -103,6 +103,7 @@ var unlogged = []string{
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",
 	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
 	"RequireOutsider", // scrapes of metrics
+	"AdmitStandby",    // polls; a refusal by RequireRoot
 	"Account", "KnownAccount", "WithShare", "Hosting",
 }
 

@@ -50,3 +50,30 @@ func (t *Tables) WithPasswordsOf(o *Tables) Tables {
 	}
 	return next
 }
+
+// Adopt is Mirror for the result of ForStandby, which has shares.
+func (t *Tables) Adopt(source *Tables) Tables {
+	next := t.Mirror(source)
+	for i := range next.Users {
+		next.Users[i].Share = source.Users[i].Share
+	}
+	return next
+}
+
+// Same is Equal that also compares the revisions, and all that etcd's API lacks.
+func (t *Tables) Same(o *Tables) bool {
+	sameUser := func(a, b User) bool {
+		return a.Tenant == b.Tenant && a.TenantID == b.TenantID && a.Limited == b.Limited &&
+			a.Share == b.Share
+	}
+	return t.Revision == o.Revision && t.Equal(o) && len(t.Tenants) == len(o.Tenants) &&
+		slices.EqualFunc(t.Users, o.Users, sameUser)
+}
+
+// SetsShare reports whether a user has another share than in earlier tables.
+func (t *Tables) SetsShare(before *Tables) bool {
+	return slices.ContainsFunc(t.Users, func(u User) bool {
+		old, _ := before.User(u.Name)
+		return u.Share != old.Share
+	})
+}

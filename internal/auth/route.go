@@ -86,7 +86,7 @@ func (q target) each(f func(kv.Range, *kv.PutRequest) error) (err error) {
 func (r *rights) route(u *User, asked string, q target) (*Tenant, error) {
 	home := r.home
 	if asked != "" {
-		switch home = r.view.tables.named(asked); {
+		switch home = r.chosen(asked); {
 		case home != r.home && !r.root:
 			return nil, denied(u, "choose a tenant: that needs the role root")
 		case home == nil:
@@ -98,6 +98,8 @@ func (r *rights) route(u *User, asked string, q target) (*Tenant, error) {
 		return nil, kv.ErrRerouted
 	case home.HasOwnKeys() || !r.view.catalog.HasPrefixes():
 		return home, nil
+	case asked == StandbyTenant && q.txn != nil:
+		return r.routeForwarded(q)
 	case asked != "":
 		return r.routeByKeys(home, q)
 	}
@@ -159,7 +161,7 @@ func (k *Keeper) admit(
 	if k.HasTenants() {
 		return nil, errCallersUnknown
 	}
-	if asked := sessionOf(ctx).credentials().Tenant; asked != DefaultTenant {
+	if asked := sessionOf(ctx).credentials().Tenant; asked != DefaultTenant && !IsStandby(ctx) {
 		return nil, tenancy.NotFound(asked)
 	}
 	return defaultTenant, nil

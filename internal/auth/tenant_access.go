@@ -95,8 +95,8 @@ func (k *Keeper) ForSnapshot(ctx context.Context) (context.Context, *Tables, err
 		return ctx, nil, err
 	case len(all.Tenants) > 0 && sessionOf(ctx).credentials().Tenant == "":
 		return ctx, nil, kv.Invalid("a snapshot has one key space, so a cluster with tenants " +
-			"can't be saved or followed as a whole: use miruvor backup or --follow-tenant, or " +
-			"sign in as a tenant")
+			"can't be saved as a whole, or followed by Miruvor before 0.4.0: use miruvor " +
+			"backup or --follow-tenant, or sign in as a tenant")
 	}
 	own := *all
 	own.Users = slices.DeleteFunc(slices.Clone(all.Users), func(u User) bool {

@@ -26,6 +26,9 @@ func (k *Keeper) forTenantChange(ctx context.Context) (*view, error) {
 	if err == nil && k.host == nil {
 		err = errNoHost
 	}
+	if err == nil {
+		err = k.checkOwnsCatalog()
+	}
 	return v, err
 }
 

@@ -29,6 +29,9 @@ func (s *setting) note(r *record) {
 // isNew reports whether the cluster may have to follow, and has not begun at an epoch. It serves no
 // client then.
 func (s *Store) isNew(epoch uint64) bool {
+	if c := s.cfg.Cluster; c != nil && len(c.cfg.Endpoints) > 0 {
+		return s.awaitsCluster()
+	}
 	if len(s.cfg.Endpoints) == 0 || s.setting.ignored.Load() {
 		return false
 	}

@@ -18,6 +18,7 @@ const (
 // checker looks for such obstacles on the leader.
 type checker struct {
 	*Store
+	polled               markedPoll
 	checkedAt, metricsAt time.Time
 	ignoresFence         bool
 }
@@ -28,10 +29,12 @@ func (c *checker) check(ctx context.Context, r *record) {
 	case r.state() != kv.Following || !c.leads():
 		c.report(taskCheck, nil)
 	case c.since(c.checkedAt) >= checkPause:
-		err := c.checkAlarms(ctx)
-		if err == nil {
-			err = c.checkFenceable(ctx, r)
-		}
+		err := c.polled.run(c.Store, r, func() error {
+			if err := c.checkAlarms(ctx); err != nil {
+				return err
+			}
+			return c.checkFenceable(ctx, r)
+		})
 		if c.report(taskCheck, err); !isTransient(err) {
 			c.checkedAt = c.cfg.Runtime.Now()
 		}

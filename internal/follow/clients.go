@@ -65,6 +65,9 @@ func (s *Store) sourceFor(r *record) (Source, error) {
 }
 
 func (s *Store) dial(r *record, guard Guard) (Source, error) {
+	if r.Tied {
+		return s.dialTied()
+	}
 	to := Address{Endpoints: s.endpoints(r), Guard: guard}
 	if r.Access != nil {
 		to.Access = *r.Access

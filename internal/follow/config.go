@@ -29,9 +29,10 @@ type Config struct {
 	Renewed func(ctx context.Context) []kv.LeaseID
 	// Layout describes a cluster, and is nil for a tenant. It does not block.
 	Layout func() Layout
-	// Verdicts, unless nil, returns those of the tenants that are promoted with the cluster, by
-	// their names. It does not block.
-	Verdicts func() map[string]*kv.Verdict
+	// Host has the tenants of a cluster, and Cluster is the Store of a tenant's cluster. With nil
+	// each follows and is fenced by itself.
+	Host    Host
+	Cluster *Store
 	// Go runs the loops of a tenant in the background, with a context that ends when it is removed.
 	// With nil it can't follow.
 	Go func(run func(context.Context))

@@ -212,14 +212,20 @@ func (s *session) finishCopy(ctx context.Context, floor kv.Revision, then wire.M
 	return err
 }
 
-// restoreUsers returns once a snapshot's users are in force on all nodes.
+// restoreUsers returns once the users are in force on all nodes: those of the source's catalog, or
+// else a snapshot's.
 func (s *session) restoreUsers(ctx context.Context, tables *auth.Tables) error {
 	if !s.sharesUsers(s.link.record) {
 		return nil
 	}
 	own, err := s.readUsers(ctx)
 	if err == nil {
-		err = own.replace(ctx, tables)
+		err = s.link.mirrorCatalog(ctx, own)
+	}
+	if errors.Is(err, errNoCatalog) {
+		if err = nil; !s.hasTenants() { // a snapshot lacks their users
+			err = own.replace(ctx, tables)
+		}
 	}
 	if err == nil && tables.Enabled {
 		s.cfg.Runtime.Sleep(ctx, auth.ViewTTL)

@@ -13,7 +13,9 @@
 //
 // A tenant has a Store of its own, and is the cluster to it. Its shard is also its system shard.
 // Its source is in its record instead of the nodes' settings, and its loops run only while it has
-// one.
+// one. While its cluster follows or is fenced, it is tied: it takes its source, its fence and its
+// promotion from the cluster's record (tied.go). The cluster mirrors the source's catalog
+// (mirror.go), and acts on all tenants (together.go).
 //
 // The code blocks only in calls of Node, Source and Runtime, and never holds a mutex meanwhile.
 // So the simulator can run it as coroutines, from a seed.
@@ -34,5 +36,5 @@
 //  7. A fence is raised only within the time of its promotion, once after a forced one, or on
 //     request. One that an operator has disarmed is reported.
 //
-// Source: decisions 46 and 56 (docs/decisions).
+// Source: decisions 46, 56 and 57 (docs/decisions).
 package follow

@@ -43,27 +43,32 @@ const (
 	pageBytes = 2 << 20
 )
 
-// examine compares both sides. It also brings passwords and times to live up to date, which takes
+// compare compares both sides. It also brings passwords and times to live up to date, which takes
 // too long to do behind the fence.
-func (s *Store) examine(ctx context.Context, r *record, req Request, result *Result) error {
+func (s *Store) compare(ctx context.Context, r *record, result *Result) (link, error) {
 	l, err := s.linkFor(ctx, r)
 	if err == nil {
 		_, err = liftFences(ctx, l, r)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; if the source is lost, see %s --force", err, s.promoteCommand())
+		return l, fmt.Errorf("%w; if the source is lost, see %s --force", err, s.promoteCommand())
 	}
 	c := new(Comparison)
 	if err := c.addKeys(ctx, l); err != nil {
-		return err
+		return l, err
 	}
 	for again := true; again; again = errors.Is(err, kv.ErrConflict) { // with the session
 		if l.record = s.known.Load(); !l.record.forwards() {
-			return errSuperseded
+			return l, errSuperseded
 		}
 		err = c.addLeasesAndUsers(ctx, l)
 	}
 	result.Comparison = c
+	return l, err
+}
+
+// findDirect looks for the clients that still use the source.
+func (l link) findDirect(ctx context.Context, req Request, result *Result) (err error) {
 	var wait func() error
 	if req.DryRun {
 		observe := cmp.Or(time.Duration(req.ObserveSeconds*float64(time.Second)), ObserveDefault)
@@ -72,9 +77,7 @@ func (s *Store) examine(ctx context.Context, r *record, req Request, result *Res
 			return err
 		}
 	}
-	if err == nil {
-		result.Clients, err = l.findClients(ctx, wait)
-	}
+	result.Clients, err = l.findClients(ctx, wait)
 	return err
 }
 

@@ -42,8 +42,8 @@ func (s *Store) Facts() (f Facts, needed bool) {
 		f.Problems, f.Strays, f.Generation = p.problems, p.status.Strays, p.generation
 		f.Revision, f.SourceRevision = p.status.Revision, p.status.SourceRevision
 		f.SeesSource, f.Renewed = p.seesSource, p.renewed
-		if !p.currentAt.IsZero() {
-			f.CurrentAge = new(s.since(p.currentAt))
+		if at := s.limitByCatalog(p.currentAt); !at.IsZero() {
+			f.CurrentAge = new(s.since(at))
 		}
 	})
 	return f, r != nil && (r.observes() || !r.Mode.TakesWrites() && len(s.endpoints(r)) > 0)
@@ -76,8 +76,6 @@ func (s *Store) situation(r *record) situation {
 // verdict returns that of a follower with its tenants. It does not block.
 func (s *Store) verdict(r *record) *kv.Verdict {
 	all := s.situation(r)
-	if s.cfg.Verdicts != nil {
-		all.tenants = s.cfg.Verdicts()
-	}
+	all.tenants, _ = s.tenantVerdicts()
 	return all.verdict()
 }

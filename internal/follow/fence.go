@@ -119,7 +119,10 @@ func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	case r.Mode != wire.ModePrimary && r.Fence != f:
 		return false, errOtherFence
 	}
-	return r.Mode == wire.ModePrimary, s.fenceSelf(ctx, r, f)
+	if err = s.checkFencer(ctx); err == nil {
+		err = s.fenceSelf(ctx, r, f)
+	}
+	return r.Mode == wire.ModePrimary, cmp.Or(err, s.checkFencer(ctx)) // the first may be new
 }
 
 // fenceSelf raises a fence in a primary, or finishes doing so.
@@ -135,8 +138,10 @@ func (s *Store) fenceSelf(ctx context.Context, r *record, f fenceID) (err error)
 	}
 	next := *r
 	next.Mode = wire.ModeFenced
-	_, _, err = s.setTwice(ctx, next)
-	return err
+	if _, _, err = s.setTwice(ctx, next); err != nil {
+		return err
+	}
+	return s.alignTenants(ctx)
 }
 
 // draining returns the record with which a primary begins to raise a fence.
@@ -157,9 +162,15 @@ func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	if err != nil || r.state() != kv.Fenced || r.Fence != f {
 		return false, err
 	}
+	if r.Tied {
+		return false, errTied
+	}
 	_, _, err = s.set(ctx, record{
 		Epoch: r.Epoch, Generation: r.Generation, Began: r.Began, Lifted: r.liftedWithFence(),
 		Stays: union(r.Stays, s.situation(r).settings()),
 	})
+	if err == nil {
+		_ = s.alignTenants(ctx) // else each does it by itself
+	}
 	return err == nil, err
 }

@@ -41,6 +41,9 @@ type Result struct {
 	// Obstacles are those that a dry run finds in the status.
 	Obstacles   []string       `json:"obstacles,omitempty"`
 	SourceFence kv.SourceFence `json:"source_fence,omitempty"`
+	// Tenants counts those with a whole copy. LostTenants names the others.
+	Tenants     int      `json:"tenants,omitempty"`
+	LostTenants []string `json:"lost_tenants,omitempty"`
 	// PauseMillis is how long the fence held writes.
 	PauseMillis int64 `json:"pause_ms,omitempty"`
 	// Loss is set if the promotion is forced.
@@ -85,6 +88,9 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 			return s.Promote(ctx, req) // that was an earlier command's promotion
 		}
 	}
+	if err == nil && r.Mode == wire.ModePrimary {
+		err = s.awaitTenants(ctx)
+	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -97,6 +103,7 @@ func (s *Store) complete(
 ) (_ Result, err error) {
 	result.State, result.Source = r.state(), r.Source
 	result.Revision, result.PauseMillis = r.Last, r.PauseMillis
+	result.Tenants, result.LostTenants = s.countTenants(ctx)
 	if r.Last == 0 {
 		result.Revision, err = s.await(ctx, 0)
 	}
@@ -134,6 +141,8 @@ func (s *Store) cancelCommand() string { return s.promoteCommand() + " --cancel"
 
 func (s *Store) checkRequest(r *record, req Request) error {
 	switch {
+	case r.Tied:
+		return errTied
 	case req.Cancel && (req.Force || req.DryRun):
 		return kv.Invalid("cancel goes with neither force nor a dry run")
 	case (req.Fence || req.SourceGone) &&
@@ -196,6 +205,9 @@ func (s *Store) checkSourceGone(ctx context.Context, r *record) error {
 	}
 	if err == nil {
 		_, err = l.catchUp(ctx, 0)
+	}
+	if err == nil && s.hasTenants() {
+		_, err = l.fetchCatalog(ctx, Poll{})
 	}
 	if err == nil {
 		return kv.Invalid("the source runs, so nothing need be lost: promote without --force, " +
@@ -305,7 +317,10 @@ func (s *session) getRest(ctx context.Context) error {
 	if err := s.reconcile(ctx); err != nil {
 		return err
 	}
-	return s.link.syncUsers(ctx, false)
+	if err := s.link.syncUsers(ctx, false); err != nil {
+		return err
+	}
+	return s.drainTenants(ctx, s.link.record.Fence)
 }
 
 // force skips and compacts all revisions that clients may have seen at the source, and makes the

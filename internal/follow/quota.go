@@ -13,9 +13,9 @@ var errOverQuota = kv.Because(kv.ErrNoSpace, "the tenant is over its quota. Dele
 	"compact, or have the quota raised")
 
 // storage returns the size and the quota of a tenant. They are 0 for a cluster, whose nodes
-// refuse a replay by themselves.
+// refuse a replay by themselves, and for a tied tenant, whose source enforces the same quota.
 func (s *Store) storage(ctx context.Context) (kv.StorageStatus, error) {
-	if s.tenant == nil {
+	if r := s.known.Load(); s.tenant == nil || r != nil && r.Tied {
 		return kv.StorageStatus{}, nil
 	}
 	st, err := s.Node.Status(ctx)

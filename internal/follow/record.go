@@ -24,6 +24,10 @@ type record struct {
 	// Access is set while a tenant has to call its source. Named is the epoch that has set it.
 	Access *Access `json:"access,omitempty"`
 	Named  uint64  `json:"named,omitempty"`
+	// Tied means that a tenant follows or is fenced together with its cluster. Drained is the
+	// cluster's fence, once the tenant has the last write before that.
+	Tied    bool    `json:"tied,omitempty"`
+	Drained fenceID `json:"drained,omitempty"`
 	// Full means that a tenant which follows is over its quota.
 	Full bool `json:"full,omitempty"`
 	// Session identifies the session that replays.
@@ -154,6 +158,9 @@ func (s *Store) changed(before, r *record) {
 	if before != nil && before.Generation != r.Generation {
 		s.streams.closeBefore(r.Generation)
 		s.forwarded.reset()
+	}
+	if before != nil && before.state() == kv.Fenced {
+		s.standbys.forget(before.Fence)
 	}
 	if !s.isIdle(r) {
 		s.wake()

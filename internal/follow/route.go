@@ -84,7 +84,7 @@ func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause 
 		return err
 	}
 	limit, pause := s.cfg.RequestTimeout, min(retryPause+s.since(began)/4, pollPause)
-	if under.state() == kv.Promoting || r.state() == kv.Promoting {
+	if s.isPromoting(under) || s.isPromoting(r) {
 		limit, pause = limit+promotionMax, retryPause
 	}
 	switch {
@@ -128,6 +128,8 @@ func (s *Store) linkFor(ctx context.Context, r *record) (link, error) {
 		return l, kv.ErrFenced
 	case err != nil:
 		return l, err
+	case r.Tied && r.Cluster == 0:
+		return l, kv.Because(kv.ErrNoLeader, "the tenant has not been compared with its source yet")
 	case s.Standing().Leader == 0:
 		return l, kv.Because(kv.ErrNoLeader, "shard 0 has no leader, so this node can't know "+
 			"whether the cluster still follows; see miruvor status")

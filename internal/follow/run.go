@@ -40,6 +40,9 @@ func (s *Store) Run(ctx context.Context) error {
 		loops = append(loops, func() { s.mirrorUsers(driving) })
 		loops = append(loops, begin, func() { s.endWatches(driving) })
 	}
+	if s.cfg.Host != nil {
+		loops = append(loops, func() { s.keepAligned(driving) })
+	}
 	if s.cfg.Runtime.Parallel(loops...); ctx.Err() != nil || refusal != nil {
 		s.clients.stop()
 	}
@@ -98,6 +101,8 @@ func (s *Store) drive(ctx context.Context) {
 
 func (d *driver) step(ctx context.Context, r *record) (err error) {
 	switch {
+	case d.isBehindCluster(r):
+		_, err = d.align(ctx)
 	case r.Mode == wire.ModePrimary && r.Epoch > d.pushed:
 		if _, err = d.push(ctx, r); err == nil {
 			d.pushed = r.Epoch

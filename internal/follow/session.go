@@ -22,6 +22,7 @@ type session struct {
 	batch           batch
 	leases          leaseMirror
 	verified        verifiedKeys
+	polled          markedPoll
 	// watch is nil once a response may have been dropped.
 	watch Stream
 	// anywhere means that it replays a file, for which the node need not lead.
@@ -172,7 +173,7 @@ func (s *session) follow(ctx context.Context) error {
 		case began.Before(pollAt):
 			err = s.receive(ctx, stepPause)
 		default:
-			err = s.poll(ctx)
+			err = s.polled.run(s.Store, r, func() error { return s.poll(ctx) })
 			pollAt = began.Add(min(pollPause+pollShare*s.since(began), stallMax))
 		}
 		if errors.Is(err, errSuperseded) && s.watch != nil {
@@ -280,12 +281,15 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 			return errors.Join(err, s.flush(ctx))
 		}
 		if resp.Revision == 0 {
-			if wait > 0 {
+			if wait > 0 && (wait < stepPause || !s.link.record.Tied) { // most tenants are idle
 				s.watch.Progress()
 			}
 			break
 		}
 		if err := checkSizes(resp.Events); err != nil {
+			return err
+		}
+		if err := s.awaitClaims(ctx, resp.Events); err != nil {
 			return err
 		}
 		if err := s.addResponse(ctx, &resp); err != nil {

@@ -25,6 +25,7 @@ const (
 	taskBegin
 	// taskCheck finds what stops only a promotion.
 	taskCheck
+	taskTenants
 	tasks
 )
 
@@ -86,6 +87,7 @@ func (s *Store) report(t task, err error) {
 // measureLag measures how long the source's current revision takes to arrive, on every node.
 func (s *Store) measureLag(ctx context.Context) {
 	p, checks := &s.progress, checker{Store: s}
+	var reached mark
 	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
@@ -98,7 +100,7 @@ func (s *Store) measureLag(ctx context.Context) {
 			continue
 		}
 		p.beginMeasuring(r.Generation, began)
-		err := s.awaitHead(ctx, r)
+		currentAt, err := s.awaitChanges(ctx, r, &reached)
 		// Equal revisions prove nothing while the histories or the users may differ.
 		isSound := s.situation(r).problem(taskReplay, taskUsers) == ""
 		p.update(func() {
@@ -106,7 +108,7 @@ func (s *Store) measureLag(ctx context.Context) {
 				p.status.LagSeconds, p.behindAt = s.since(began).Seconds(), time.Time{}
 			}
 			if err == nil && isSound {
-				p.currentAt = began
+				p.currentAt = currentAt
 			}
 		})
 		if ctx.Err() == nil && s.known.Load().forwards() {
@@ -175,8 +177,11 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	st.SourceFence, st.SourceRenewals = all.sourceFence(), all.sourceRenewals()
 	if r.Mode.Replays() {
 		st.Verdict, st.CalledOff = s.verdict(r), r.CalledOff
+		_, lag := s.tenantVerdicts()
+		st.LagSeconds = max(st.LagSeconds, lag)
 	}
-	if st.Problem = all.problem(taskReplay, taskLag, taskUsers); r.Full && r.forwards() {
+	st.Problem = all.problem(taskReplay, taskLag, taskUsers, taskTenants)
+	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
 	}
 	return &st
@@ -196,7 +201,7 @@ func (s *Store) Report() Report {
 
 // CompleteStatus adds the state of following to the node's status. It does not block.
 func (s *Store) CompleteStatus(st *kv.Status) {
-	st.Follow = s.status(s.known.Load())
+	st.Follow, st.Standbys = s.status(s.known.Load()), s.standbys.list(s.cfg.Runtime.Now())
 	st.Revision = max(st.Revision, s.forwarded.last.Get()) // a client has seen that here
 	if mode, epoch := s.Mode(); !st.Ready || mode != wire.ModeCopying && !s.isNew(epoch) {
 		return

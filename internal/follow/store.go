@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -33,6 +34,13 @@ type Store struct {
 	clients clients
 	// sourceID is the cluster ID in the source's last answer.
 	sourceID atomic.Uint64
+
+	// catalog is the source's last, which has no contents if the source tells none. mirroredAt is
+	// the last time at which this cluster had the same tenants.
+	catalog    atomic.Pointer[Catalog]
+	mirroredAt atomic.Pointer[time.Time]
+	marks      atomic.Pointer[marks]
+	standbys   standbys
 
 	streams   streams
 	forwarded forwarded
@@ -110,7 +118,7 @@ func (s *Store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 }
 
 func (l link) txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	if err := l.store.cfg.Limits.CheckTxn(&req); err != nil {
+	if err := cmp.Or(l.store.cfg.Limits.CheckTxn(&req), l.store.checkRoute(ctx, &req)); err != nil {
 		return kv.TxnResponse{}, err
 	}
 	if l.record.Full && req.Puts() {

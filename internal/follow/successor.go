@@ -35,6 +35,7 @@ func (s *Store) meet(ctx context.Context, to Address) (c counterpart, _ error) {
 	c.isFenced = slices.ContainsFunc(alarms, func(a kv.Alarm) bool { return fenceOf(a) != 0 })
 	if c.descends = c.Source == s.Standing().Cluster; err == nil && !c.descends && c.RaisedTo > 0 {
 		c.descends, err = s.sharesVersion(ctx, source)
+		c.descends = c.descends || s.sharesTenant(ctx, source)
 	}
 	return c, err
 }
@@ -51,6 +52,18 @@ func (s *Store) sharesVersion(ctx context.Context, source Source) (bool, error) 
 	return slices.ContainsFunc(own.KVs, func(a kv.KeyValue) bool {
 		return slices.ContainsFunc(theirs.KVs, func(b kv.KeyValue) bool { return same(a, b) })
 	}), err
+}
+
+// sharesTenant is sharesVersion for the tenants. Those that the source lacks show nothing.
+func (s *Store) sharesTenant(ctx context.Context, source Source) bool {
+	shared, _ := s.eachTenant(ctx, isInCatalog, func(t *Store) (bool, error) {
+		theirs, err := t.counterpartIn(source)
+		if err != nil {
+			return false, err
+		}
+		return t.sharesVersion(ctx, theirs)
+	})
+	return len(shared) > 0
 }
 
 // succeeds reports whether c has taken over from a primary, which may have been restored.
@@ -111,6 +124,11 @@ func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	}
 	if !hasRaised(ctx, source, r.Fence) {
 		return errNotSuccessor
+	}
+	for _, shard := range d.tenantsWith(isNoJob) {
+		if err := d.saveTenant(ctx, shard.ID); err != nil {
+			return err
+		}
 	}
 	name, err := d.cfg.Save(ctx, KeepAlways)
 	if err != nil {

@@ -87,7 +87,8 @@ func (s *Store) wake() {
 
 // isIdle reports whether the Store is a tenant's, and its loops have nothing to do.
 func (s *Store) isIdle(r *record) bool {
-	return s.tenant != nil && r.Access == nil && !r.Mode.Replays() && s.clients.areClosed()
+	return s.tenant != nil && r.Access == nil && !r.Tied && !r.Mode.Replays() &&
+		s.clients.areClosed()
 }
 
 // refresh is current. But where no replica tells the node of a tenant's mode, it reads a record
@@ -188,6 +189,9 @@ func (s *Store) either(cluster, tenant string) string {
 func (s *Store) statusCommand() string { return s.either("miruvor status", "miruvor tenant show") }
 
 func (s *Store) promoteCommand() string {
+	if r := s.known.Load(); r != nil && r.Tied {
+		return s.cfg.Cluster.promoteCommand()
+	}
 	return s.either("miruvor promote", "miruvor tenant promote")
 }
 

@@ -34,26 +34,33 @@ func (s *Store) readUsers(ctx context.Context) (*ownUsers, error) {
 // replace stores the source's tables. It returns kv.ErrConflict if u is no longer current.
 func (u *ownUsers) replace(ctx context.Context, source *auth.Tables) error {
 	next := u.Mirror(source)
-	if next.Revision == u.Revision && next.Equal(&u.Tables) {
+	return u.store(ctx, &next)
+}
+
+func (u *ownUsers) store(ctx context.Context, next *auth.Tables) error {
+	if next.Same(&u.Tables) {
 		return nil
 	}
-	data, err := json.Marshal(&next)
+	data, err := json.Marshal(next)
 	if err == nil {
-		u.Tables = next
+		u.Tables = *next
 		u.version, err = u.records.ReplaceRecord(ctx, kv.RecordAuth, u.version, data)
 	}
 	return err
 }
 
-// syncUsers mirrors the source's users and roles. Only a snapshot has their passwords, so the
-// permissions come first. If the source has no revision of its users, a new password shows in
-// nothing else; then it is found only with passwords set.
+// syncUsers mirrors the source's users and roles, with its catalog if it has one. Otherwise only a
+// snapshot has their passwords, so the permissions come first. If the source has no revision of its
+// users, a new password shows in nothing else; then it is found only with passwords set.
 func (l link) syncUsers(ctx context.Context, passwords bool) error {
 	if !l.store.sharesUsers(l.record) {
 		return nil
 	}
 	own, err := l.store.readUsers(ctx)
 	if err != nil {
+		return err
+	}
+	if err := l.mirrorCatalog(ctx, own); !errors.Is(err, errNoCatalog) {
 		return err
 	}
 	listed, err := l.Users(ctx, &own.Tables)
@@ -110,7 +117,11 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
+		if r.forwards() {
+			s.meetTenants(ctx)
+		}
 		if !r.forwards() || !s.leads() || !s.sharesUsers(r) {
+			s.lookAtCatalog(ctx, r)
 			s.report(taskUsers, nil)
 			continue
 		}
@@ -155,6 +166,8 @@ func (s *Store) ReplaceRecord(
 		return 0, err
 	case own.version != version:
 		return 0, kv.ErrConflict
+	case after.SetsShare(&own.Tables) && (!r.Mode.Replays() || s.mirrorsShares()):
+		return 0, kv.Invalid("the cluster is a standby or fenced; set shares in the primary")
 	case after.Equal(&own.Tables): // a new key for tokens, which is this cluster's own
 		return s.Node.ReplaceRecord(ctx, name, version, data)
 	}

@@ -108,6 +108,8 @@ type Status struct {
 	Tenants TenantsStatus `json:"tenants,omitzero"`
 	// Follow is nil unless the cluster has followed another one, or is fenced.
 	Follow *FollowStatus `json:"follow,omitempty"`
+	// Standbys are those that have polled this node.
+	Standbys []Standby `json:"standbys,omitempty"`
 	// Borders are the split keys of the node's shard map, ascending. They are not serialized.
 	Borders [][]byte `json:"-"`
 	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.

@@ -78,8 +78,7 @@ func newClientServer(
 	failed chan<- error,
 ) (*clientServer, error) {
 	logger, limits, timeout := c.Node.Logger, c.Node.Limits, c.Node.RequestTimeout
-	mux := newMux(o.Listeners.Clients, connsMax(&c.Node), logger)
-	opened := make(chan struct{})
+	mux, opened := newMux(o.Listeners.Clients, connsMax(&c.Node), logger), make(chan struct{})
 	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
 	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
 	c.Auth.Timers, c.Auth.Temp, c.Auth.Registry = c.Node.Timers, snapshotDir(&c.Node), registry
@@ -88,9 +87,10 @@ func newClientServer(
 	}
 	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
+	primary, _ := behind.(etcdapi.Primary)
 	api := etcdapi.New(etcdapi.Options{
 		Store: guard, Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
-		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
+		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry, Primary: primary,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),

@@ -61,6 +61,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		},
 	}
 	store := tenants.of(s.node, kv.DefaultTenant).Store
+	s.node.Answer(marksTopic, tenantsHost{s.node, tenants}.answerMarks)
 	registry.MustRegister(store, tenants)
 	s.node.Answer(forwardedTopic, tenants.answerForwarded)
 	s.node.Answer(followingTopic, tenants.answerReports)
@@ -100,7 +101,7 @@ func (s *Server) followConfig(
 	}
 	optionsOf := func(to follow.Address) (etcdclient.Options, error) {
 		source := c.Source
-		source.Endpoints = to.Endpoints
+		source.Endpoints, source.Standby = to.Endpoints, true
 		return source, nil
 	}
 	if named, ok := t.(*node.Tenant); ok {

@@ -18,7 +18,7 @@ import (
 type tenantStores struct {
 	kv.TenantAdmin
 	node *node.Node
-	// configure returns the configuration of a Store, but for Go.
+	// configure returns the configuration of a Store, but for Go, Host and Cluster.
 	configure func(follow.Node, kv.ShardID) follow.Config
 	// byShard maps a kv.ShardID to its *tenantStore.
 	byShard sync.Map
@@ -59,6 +59,11 @@ func (all *tenantStores) of(t follow.Node, id kv.ShardID) *tenantStore {
 	}
 	ctx, cancel := context.WithCancel(all.ctx)
 	cfg := all.configure(t, id)
+	if id == kv.DefaultTenant {
+		cfg.Host = tenantsHost{all.node, all}
+	} else {
+		cfg.Cluster = all.of(all.node, kv.DefaultTenant).Store
+	}
 	cfg.Go = func(run func(context.Context)) {
 		all.mu.Lock()
 		defer all.mu.Unlock()

@@ -155,16 +155,10 @@ func TestFollowingTenantHasItsQuota(t *testing.T) {
 func TestRefusedSources(t *testing.T) {
 	t.Parallel()
 	ctx, h := t.Context(), newTenantHost(t, "h")
-	standby := newCluster(t, "standby").follows(h.cluster)
-	standby.config.FollowUser = "root:" + hostPassword
-	standby.start()
 	h.create("shop", kvjson.TenantChange{})
-	_, err := tenantHost{cluster: standby}.as("root", "").Promote(ctx, follow.Request{})
-	wantRefusal(t, err, kv.ErrInvalid, "as a whole")
-
 	user := h.as("shop", "")
 	req := kvjson.TenantRequest{Name: "new", TenantChange: h.asSource("nobody")}
-	_, err = h.root.CreateTenant(ctx, req)
+	_, err := h.root.CreateTenant(ctx, req)
 	wantRefusal(t, err, kv.ErrInvalid, "--follow-user")
 	_, err = user.CreateTenant(ctx, req)
 	wantRefusal(t, err, kv.ErrPermissionDenied, "root")

@@ -42,6 +42,8 @@ type cluster struct {
 	recovers, halted bool
 	// saves counts the calls of follow.Config.Save.
 	saves int
+	// configured, unless it is nil, may change the configuration of each new process.
+	configured func(*process, *follow.Config)
 	// started, unless it is nil, is called with each new process.
 	started func(*process)
 	// followed, unless it is nil, is called with each answer to a wire.Follow.
@@ -112,6 +114,9 @@ func (c *cluster) start(n *sim.Node) {
 	} else {
 		if c.source != nil {
 			cfg.Endpoints = c.source.address().Endpoints
+		}
+		if c.configured != nil {
+			c.configured(p, &cfg)
 		}
 		p.store = follow.New(p, cfg)
 		w.spawn(p, func() { w.failf("%v stops: %v", p, p.store.Run(w.ctx)) })

@@ -60,6 +60,9 @@ func (h *host) Tenant(_ context.Context, id kv.ShardID) (kv.Tenant, error) {
 	if h.isLost(id) {
 		return nil, kv.ErrTenantLost
 	}
+	if h.tenants != nil && id.IsTenant() {
+		return h.tenants.of(id).store, nil
+	}
 	return h.in(id, 0).store, nil
 }
 

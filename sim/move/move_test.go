@@ -45,6 +45,10 @@ func TestTrouble(t *testing.T) {
 
 func TestFence(t *testing.T) { runSeeds(t, RunFence) }
 
+func TestStandby(t *testing.T) {
+	runSeeds(t, RunStandby, "switch", "called off", "forced", "lost tenant")
+}
+
 func TestHosting(t *testing.T) {
 	runSeeds(t, RunHosting,
 		"create", "replace", "set", "delete", "clearing", "releasing", "rerouted",

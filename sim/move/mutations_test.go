@@ -110,10 +110,20 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"hosting-recovery-takes-unfilled-shard", "core/recovery/tenants.go",
 		"return isNewborn ||", "if BUG { return false }\nreturn isNewborn ||", "an empty store",
 	},
+	{
+		"standby-replays-claim-at-once", "follow/mirror.go", "theirs.Claimed == 0 ||",
+		"BUG || theirs.Claimed == 0 ||", "has lost them",
+	},
+	{
+		"standby-saves-no-tenant", "follow/mirror.go", "entry == nil ||", "BUG || entry == nil ||",
+		"the files",
+	},
 }
 
 // hunters has the test for each first word of a bug's name, unless that is TestSeeds.
-var hunters = map[string]string{"disarmed": "Fence", "hosting": "Hosting", "whole": "WholeCopy"}
+var hunters = map[string]string{
+	"disarmed": "Fence", "hosting": "Hosting", "whole": "WholeCopy", "standby": "Standby",
+}
 
 // huntFrom has the first seeds for bugs that few seeds find.
 var huntFrom = map[string]int{

@@ -38,6 +38,8 @@ type process struct {
 // life is what the tenants of a process share.
 type life struct {
 	dead, paused bool
+	// tenants is nil unless they follow with the cluster.
+	tenants *tenantsHost
 	// replies has a place for each request's reply, from ID 1 on.
 	replies []*worker.Reply
 }
@@ -131,6 +133,9 @@ func (p *process) Compact(_ context.Context, rev kv.Revision) (kv.Revision, erro
 func (p *process) Alarms(context.Context) ([]kv.Alarm, error) { return nil, nil }
 
 func (p *process) Record(context.Context, kv.RecordName, uint64) (kv.Record, error) {
+	if p.tenants != nil { // they need authentication
+		return kv.Record{Version: 1, Data: []byte(`{"enabled":true}`)}, nil
+	}
 	return kv.Record{}, nil
 }
 

@@ -16,6 +16,8 @@ type source struct {
 	from *cluster
 	// failures selects the member to call.
 	failures int
+	// tenant is the argument of Tenant.
+	tenant string
 }
 
 func (s *source) member() *process {
@@ -39,7 +41,9 @@ func call[T any](s *source, unanswered error, serve func(kv.Tenant) (T, error)) 
 	}
 	request := w.spawn(to, func() {
 		w.sleep(delay)
-		result, err = serve(to.front())
+		if p := s.in(to); p != nil {
+			result, err = serve(p.front())
+		}
 	})
 	if errors.Is(unanswered, kv.ErrUncertain) {
 		w.writes = append(w.writes, request)
@@ -87,7 +91,11 @@ func (s *source) Watch(ctx context.Context, from kv.Revision) (follow.Stream, er
 		from = head.Revision + 1
 	}
 	to := s.member()
-	return to.watchFrom(from, func() bool { return s.from.cuts > 0 || s.member() != to }), nil
+	p := s.in(to)
+	if p == nil {
+		return nil, kv.ErrNotReady
+	}
+	return p.watchFrom(from, func() bool { return s.from.cuts > 0 || s.member() != to }), nil
 }
 
 func (s *source) Users(_ context.Context, known *auth.Tables) (*auth.Tables, error) {
@@ -143,6 +151,7 @@ func (s *source) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 }
 
 func (s *source) RaiseAlarm(ctx context.Context, a kv.Alarm) (bool, error) {
+	ctx = auth.NewContext(ctx, auth.Credentials{Tenant: auth.StandbyTenant})
 	return repeatable(s, func(f kv.Tenant) (bool, error) { return f.RaiseAlarm(ctx, a) })
 }
 

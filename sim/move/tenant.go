@@ -98,6 +98,9 @@ func (p *process) moveTenant() {
 }
 
 func (p *process) hear(m worker.TenantMode) {
+	if p.tenants != nil && !p.tenant.IsTenant() {
+		p = p.tenants.of(m.Tenant)
+	}
 	if p.heard.Leader = m.Leader; m.Epoch > p.heard.Epoch {
 		p.heard = m
 		p.store.ModeChanged()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
@@ -48,7 +49,10 @@ func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) conte
 		return ctx
 	}
 	c := credentialsOf(ctx)
-	c.Tenant = tenant
+	if c.Tenant = tenant; tenant == "" &&
+		len(metadata.ValueFromIncomingContext(ctx, follow.StandbyKey)) > 0 {
+		c.Tenant = auth.StandbyTenant
+	}
 	return admission.WithAccount(auth.NewContext(ctx, c), users.Account(ctx, c))
 }
 

@@ -49,6 +49,6 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 		meter: a.meter,
 	}
 	a.Register(wrapped)
-	registerReflection(wrapped)
+	registerReflection(reflected{wrapped})
 	return server
 }

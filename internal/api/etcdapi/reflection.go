@@ -18,7 +18,7 @@ import (
 
 // registerReflection adds the reflection services, which list all services for tools
 // such as grpcurl.
-func registerReflection(server middleware) {
+func registerReflection(server reflected) {
 	files := descriptions(sync.OnceValues(func() (*protoregistry.Files, error) {
 		return describe(slices.Collect(maps.Keys(server.GetServiceInfo())))
 	}))

@@ -33,6 +33,8 @@ type Options struct {
 	// Users has the users and roles. Without it there are none, and they can't be
 	// changed.
 	Users *auth.Keeper
+	// Primary, unless nil, lets standbys follow the tenants. It needs Users.
+	Primary Primary
 	// Meter is that of Users. It may be nil.
 	Meter *meter.Meter
 	// Logger gets errors of the server. Nil discards them.
@@ -76,6 +78,7 @@ type API struct {
 	store            kv.Store
 	maint            kv.Maintainer
 	users            *auth.Keeper
+	primary          Primary
 	meter            *meter.Meter
 	log              *slog.Logger
 	limits           kv.Limits
@@ -103,7 +106,7 @@ func New(opts Options) *API {
 	opts.ProgressInterval = cmp.Or(opts.ProgressInterval, progressIntervalDefault)
 	a := &API{
 		store: opts.Store, maint: opts.Maintainer, users: opts.Users, log: opts.Logger,
-		limits: opts.Limits, meter: opts.Meter,
+		limits: opts.Limits, meter: opts.Meter, primary: opts.Primary,
 		requestTimeout: opts.RequestTimeout, timers: opts.Timers,
 		progressInterval: max(opts.ProgressInterval, progressIntervalMin),
 		snapshotDir:      opts.SnapshotDir,
@@ -136,6 +139,9 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 		pb.RegisterAuthServer(r, &authServer{api: a})
 	} else {
 		pb.RegisterAuthServer(r, pb.UnimplementedAuthServer{})
+	}
+	if a.primary != nil {
+		r.RegisterService(a.standbyDescription(), a)
 	}
 	v3lockpb.RegisterLockServer(r, &lockServer{api: a})
 	v3electionpb.RegisterElectionServer(r, &electionServer{api: a})

@@ -1,6 +1,7 @@
 package etcdclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/sched"
@@ -78,8 +80,10 @@ func (ch *channel) authorize(ctx context.Context) context.Context {
 	if token := ch.token.Load(); token != nil {
 		md.Set(rpctypes.TokenFieldNameGRPC, *token)
 	}
-	if ch.options.Tenant != "" {
-		md.Set(kvjson.TenantHeader, ch.options.Tenant)
+	if tenant := cmp.Or(tenantOf(ctx), ch.options.Tenant); tenant != "" {
+		md.Set(kvjson.TenantHeader, tenant)
+	} else if ch.options.Standby {
+		md.Set(follow.StandbyKey, "true")
 	}
 	return metadata.NewOutgoingContext(context.WithValue(ctx, channelKey{}, ch), md)
 }

@@ -39,6 +39,8 @@ type Options struct {
 	User, Password string
 	// Tenant is the one that root chooses in a Miruvor, if it is not empty.
 	Tenant string
+	// Standby tells a Miruvor that the caller follows its tenants too.
+	Standby bool
 	// Temp is the directory for snapshots.
 	Temp string
 	// Guard says which cluster is the source. With nil it is the one on which the endpoints agree.
@@ -48,7 +50,9 @@ type Options struct {
 // Client implements follow.Source.
 type Client struct {
 	options Options
-	surveys surveyor
+	surveys *surveyor
+	// tenant is set by Tenant. Such a client does not own the surveyor.
+	tenant string
 	// current is the index of the endpoint that is tried first.
 	current atomic.Int64
 }
@@ -57,8 +61,8 @@ var _ follow.Source = (*Client)(nil)
 
 // New returns a client that connects when it is used. The caller closes it.
 func New(o Options) (*Client, error) {
-	c, first := &Client{options: o}, new(survey)
-	v := &c.surveys
+	c, first := &Client{options: o, surveys: new(surveyor)}, new(survey)
+	v := c.surveys
 	v.guard, v.last = cmp.Or[follow.Guard](o.Guard, follow.Unrecorded{}), first
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	first.strays = make([]string, len(o.Endpoints))
@@ -77,7 +81,11 @@ func New(o Options) (*Client, error) {
 }
 
 // Close ends all calls.
-func (c *Client) Close() { c.surveys.close() }
+func (c *Client) Close() {
+	if c.tenant == "" {
+		c.surveys.close()
+	}
+}
 
 // policy says how long one member may take for a call, and whether the call may be repeated.
 type policy struct {
@@ -110,7 +118,7 @@ func call[T any](
 			c.current.CompareAndSwap(i, (i+1)%n)
 			continue
 		}
-		result, err = try(ctx, s.channels[i], p, f)
+		result, err = try(c.inTenant(ctx), s.channels[i], p, f)
 		unavailable := errors.Is(err, kv.ErrNoLeader)
 		if ctx.Err() != nil || !unavailable && !errors.Is(err, kv.ErrUncertain) {
 			return result, err

@@ -100,7 +100,7 @@ func intercept(
 	switch err := invoke(ctx, method, req, reply, conn, append(options, grpc.Peer(&to))...); {
 	case err != nil && to.Addr == nil:
 		return unsent{err}
-	case err != nil:
+	case err != nil || tenantOf(ctx) != "":
 		return err
 	}
 	return ch.checkAnswer(req, reply, before)

@@ -77,6 +77,8 @@ func translate(endpoint string, err error, isWrite bool) error {
 		sentinel = kv.ErrInvalid
 	case status.Code(err) == codes.Unimplemented:
 		sentinel = errors.ErrUnsupported
+	case status.Code(err) == codes.NotFound && strings.Contains(text, "tenant"):
+		sentinel = kv.ErrNotReady // the standby is about to remove it too
 	case isTooLarge(err):
 		sentinel = kv.ErrTooLarge
 	case isWrite:

@@ -35,7 +35,7 @@ func (c *Client) Watch(ctx context.Context, from kv.Revision) (follow.Stream, er
 		return nil, err
 	}
 	w := &Watch{conn: ch.conn.ClientConn, through: ch, next: from, wholeBytesMax: wholeBytesMax}
-	if err := w.start(ch.authorize(ctx)); err != nil {
+	if err := w.start(ch.authorize(c.inTenant(ctx))); err != nil {
 		return nil, err
 	}
 	select {

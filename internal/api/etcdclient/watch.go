@@ -123,7 +123,7 @@ func (w *Watch) response(ctx context.Context) (resp *pb.WatchResponse, err error
 			err = w.reopen(ctx, false)
 			continue
 		}
-		if resp, err = c.Recv(); err == nil && w.through != nil {
+		if resp, err = c.Recv(); err == nil && w.through != nil && tenantOf(ctx) == "" {
 			err = w.through.checkCluster(resp.Header)
 		}
 		switch {

@@ -122,6 +122,13 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 			say("! %s", doubt)
 		}
 	}
+	if r.Tenants > 0 {
+		say("this includes %s, each with revisions of its own", counted(int64(r.Tenants), "tenant"))
+	}
+	if len(r.LostTenants) > 0 {
+		say("! tenants that have no whole copy here, and are lost after a promotion: %s. Then "+
+			"restore or delete them", strings.Join(r.LostTenants, ", "))
+	}
 	switch {
 	case r.State != kv.Primary:
 		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))

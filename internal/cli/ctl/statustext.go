@@ -38,7 +38,8 @@ func (t *topology) print(out io.Writer, all bool) error {
 		fmt.Fprintln(out, term.Wrapped("warning: "+warning, term.LineMax-2, "  "))
 	}
 	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n%s",
-		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives), t.FollowText())
+		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives),
+		t.FollowText()+t.StandbysText())
 	if t.Tenants > 0 {
 		fmt.Fprintln(out, "tenants", notation.Grouped(uint64(t.Tenants)))
 	}

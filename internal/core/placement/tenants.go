@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"sort"
 
@@ -26,10 +27,22 @@ type Tenant struct {
 	// Sealed means that the shard's job ends by giving it a fence. So a replica without a fence has
 	// only a part of the tenant's first keys.
 	Sealed bool `json:",omitempty"`
+	// Origin is where a standby has last seen the tenant.
+	Origin Origin `json:",omitzero"`
 	// Founders are the first replicas. A node creates the one that names its directory. The first
 	// leads the first term.
 	Founders []Replica `json:",omitempty"`
 }
+
+// Origin names a history of a standby's source.
+type Origin struct {
+	Cluster kv.ClusterID
+	// Generation changes when the standby starts over, or is promoted by force.
+	Generation uint64
+}
+
+// IsUnopened reports whether a standby has added the shard, and routes no requests to it yet.
+func (t *Tenant) IsUnopened() bool { return t.State == Filling && t.Origin != Origin{} }
 
 // Settings are what a tenant keeps when it gets another shard.
 type Settings struct {
@@ -81,6 +94,7 @@ const ClaimedUnknown = kv.FirstRevision
 // Amid a claim it may also have done that deletion, so an operator has to choose between the two.
 func (t Tenant) Recovered() *Tenant {
 	switch {
+	case t.IsUnopened():
 	case t.State.IsNew() && t.Replaces == 0 && len(t.Prefix) > 0:
 		t.State, t.Job, t.Claimed, t.Lost = Clearing, 0, ClaimedUnknown, true
 	case t.State.IsNew():
@@ -107,6 +121,18 @@ func (m *Map) Of(tenant kv.ShardID) *Map {
 // HasRemoved reports whether a tenant was removed. One that the map just lacks may be newer.
 func (m *Map) HasRemoved(tenant kv.ShardID) bool {
 	return tenant.IsTenant() && tenant <= m.System.LastTenant && m.Shard(tenant) == nil
+}
+
+// HasTenantsOf reports whether two maps have the same tenants, with the same shards and settings.
+func (m *Map) HasTenantsOf(o *Map) bool {
+	current := func(m *Map) []Shard {
+		isNew := func(s Shard) bool { return s.Tenant.State.IsNew() }
+		return slices.DeleteFunc(slices.Clone(m.Tenants), isNew)
+	}
+	return m.System.LastTenant == o.System.LastTenant &&
+		slices.EqualFunc(current(m), current(o), func(a, b Shard) bool {
+			return a.ID == b.ID && reflect.DeepEqual(a.Tenant.Settings, b.Tenant.Settings)
+		})
 }
 
 func (m *Map) findTenant(id kv.ShardID) (index int, found bool) {

@@ -132,9 +132,9 @@ func (f *following) evaluate(req wire.Follow) (_ wire.Follow, err error) {
 		req.Changes, err = f.link(&req)
 	case req.Op == wire.FollowSet && f.mode.Epoch == 0 && !f.support.Has(feature.Following):
 		err = f.support.Check(feature.Following)
-	case req.Mode != wire.ModePrimary && f.hasTenants():
-		err = kv.Invalid("a cluster with tenants neither follows nor is fenced as a whole; move " +
-			"each tenant by itself, with miruvor tenant create --follow")
+	case req.Mode != wire.ModePrimary && f.mode.Mode == wire.ModePrimary && f.hasTenants() &&
+		!f.support.Has(feature.Catalog):
+		err = feature.Catalog.Missing() // such a node would not fence the tenants
 	case (req.Mode.Replays() || req.Op == wire.FollowStage) && !f.hasOneShard():
 		err = kv.Invalid("only a cluster that never had several shards can follow; start it " +
 			"with empty data directories and one shard")

@@ -83,8 +83,11 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 		c.fail(from, feature.Tenants.Missing(), out)
 	case next.Format() < c.stored.Format():
 		c.fail(from, feature.WithFormat(c.stored.Format()).Missing(), out)
-	case next.System.LastTenant > c.stored.System.LastTenant && c.mode.Mode != wire.ModePrimary:
-		c.fail(from, kv.Invalid("no tenant is added while the cluster follows or is fenced"), out)
+	case c.mode.Mode.Replays() && next.System.LastTenant > c.stored.System.LastTenant &&
+		next.System.Catalog == c.stored.System.Catalog: // by a node of 0.3.0
+		c.fail(from, kv.Invalid("no tenant is added while the cluster follows"), out)
+	case c.mode.Mode != wire.ModePrimary && !c.mode.Mode.Replays() && !next.HasTenantsOf(c.stored):
+		c.fail(from, kv.Invalid("no tenant is changed while the cluster is fenced"), out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:

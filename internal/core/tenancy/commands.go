@@ -37,7 +37,8 @@ func command(edit func(*draft) error) Command {
 	return func(m *placement.Map) (placement.Map, error) {
 		d := &draft{*m}
 		d.Tenants, d.System.Epoch = slices.Clone(m.Tenants), m.Version()+1
-		if err := edit(d); err != nil || reflect.DeepEqual(d.Tenants, m.Tenants) {
+		if err := edit(d); err != nil || reflect.DeepEqual(d.Tenants, m.Tenants) &&
+			reflect.DeepEqual(d.System.Retired, m.System.Retired) {
 			return *m, err
 		}
 		d.System.Catalog, d.System.Format = d.Version(), max(m.Format(), feature.Catalog.Format())

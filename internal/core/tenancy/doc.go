@@ -11,6 +11,7 @@
 //	                                         detached ──────────┘ Adopt, Import
 //
 // A recovery turns an unfinished claim into a lost tenant, and detaches any other new shard.
+// A standby runs no jobs: Compare finds what it has to change, to have its source's catalog.
 //
 // Invariants:
 //

@@ -38,19 +38,29 @@ func (j Job) Begin(s placement.Settings, replaces kv.ShardID, room Room) Command
 			return err
 		}
 		d.abandonNew(s.Name)
-		next, err := d.AddTenant(s.Name, s.QuotaBytes, room.Reports, room.Directories)
+		e, err := d.add(s, j, room)
 		if err != nil {
 			return err
 		}
-		d.Tenants, d.System.LastTenant = next.Tenants, next.System.LastTenant
-		e := d.enter(d.Shard(d.System.LastTenant), placement.Filling, uint64(j))
-		e.Settings, e.Replaces, e.Sealed = s, replaces, true
+		e.Replaces, e.Sealed = replaces, true
 		e.ID = cmp.Or(s.ID, kv.TenantID(d.System.LastTenant))
 		if replaces != 0 && s.QuotaBytes == 0 {
 			return e.SetQuota(d.Shard(replaces).Tenant.QuotaBytes)
 		}
 		return e.SetQuota(s.QuotaBytes)
 	})
+}
+
+// add adds a shard to fill, and returns its entry.
+func (d *draft) add(s placement.Settings, j Job, room Room) (*placement.Tenant, error) {
+	next, err := d.AddTenant(s.Name, s.QuotaBytes, room.Reports, room.Directories)
+	if err != nil {
+		return nil, err
+	}
+	d.Tenants, d.System.LastTenant = next.Tenants, next.System.LastTenant
+	e := d.enter(d.Shard(d.System.LastTenant), placement.Filling, uint64(j))
+	e.Settings = s
+	return e, nil
 }
 
 func mayBegin(m *placement.Map, s *placement.Settings, replaces kv.ShardID) error {

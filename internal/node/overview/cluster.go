@@ -35,6 +35,8 @@ type View struct {
 	Replicas int `json:"replicas,omitempty"`
 	// Follow is nil unless the cluster has followed another one, or is fenced.
 	Follow *kv.FollowStatus `json:"follow,omitempty"`
+	// Standbys are the clusters that follow this one.
+	Standbys []kv.Standby `json:"standbys,omitempty"`
 	// Alarms are the alarms that any of the nodes knows.
 	Alarms []kv.Alarm `json:"alarms,omitempty"`
 	// Serves is true if every shard accepts reads and puts.
@@ -162,6 +164,7 @@ func Merge(answers []Answer) View {
 		if v.Err == nil {
 			t.Cluster = v.Status.Cluster
 			t.Follow = MergeFollow(t.Follow, v.Status.Follow)
+			t.Standbys = mergeStandbys(t.Standbys, v.Status.Standbys)
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.Backups = mergeBackups(t.Backups, v.Status.Backups)
