@@ -46,6 +46,8 @@ type leaseIndex struct {
 type attaching struct {
 	seq     uint64
 	waiting []leaseStateWait
+	// asked is how many of them were there when the Attach was sent.
+	asked int
 	// closed is the highest GrantID for which the lease was closed meanwhile.
 	closed uint64
 }
@@ -139,15 +141,20 @@ func (l *leaseIndex) activate(w leaseStateWait, id kv.LeaseID, out *Output) {
 		l.answer(w.from, leaseResponse(id, max(state.GrantID, l.activating[id])), out)
 		return
 	}
-	if l.attaching[id] == nil {
-		if l.attaching == nil {
-			l.attaching = map[kv.LeaseID]*attaching{}
-		}
-		a := &attaching{seq: l.nextSeq()}
-		l.attaching[id] = a
-		out.Attaches = append(out.Attaches, Attach{Shard: l.cfg.Shard, ID: id, seq: a.seq})
+	if a := l.attaching[id]; a != nil {
+		a.waiting = append(a.waiting, w)
+		return
 	}
-	l.attaching[id].waiting = append(l.attaching[id].waiting, w)
+	l.attach(id, []leaseStateWait{w}, out)
+}
+
+func (l *leaseIndex) attach(id kv.LeaseID, waiting []leaseStateWait, out *Output) {
+	if l.attaching == nil {
+		l.attaching = map[kv.LeaseID]*attaching{}
+	}
+	a := &attaching{seq: l.nextSeq(), waiting: waiting, asked: len(waiting)}
+	l.attaching[id] = a
+	out.Attaches = append(out.Attaches, Attach{Shard: l.cfg.Shard, ID: id, seq: a.seq})
 }
 
 // noteClosed records that a lease was closed while it is becoming active.
@@ -165,6 +172,10 @@ func (l *leaseIndex) attached(now wire.Instant, at Attach, resp *wire.Response, 
 		return // of an earlier term
 	}
 	delete(l.attaching, at.ID)
+	if late := a.waiting[a.asked:]; len(late) > 0 && resp.Code == wire.CodeLeaseNotFound {
+		l.attach(at.ID, late, out) // the lease may have been granted before they came
+		a.waiting = a.waiting[:a.asked]
+	}
 	for _, w := range a.waiting {
 		switch {
 		case resp.Code != wire.CodeOK:

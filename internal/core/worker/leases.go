@@ -110,7 +110,13 @@ func (cs *calls) activate(
 		if cs.shards().MergedShard(shard) != nil {
 			r.Err = nil
 		}
-		then(now, r.Err)
+		if c.req.Routed == 0 || !errors.Is(r.Err, kv.ErrLeaseNotFound) {
+			then(now, r.Err)
+			return
+		}
+		// A deposed leader lets a request pass the fence, and another tenant may have the lease.
+		req.Lease, req.Routed = &wire.Lease{Op: wire.LeaseTimeToLive, ID: id}, c.req.Routed
+		cs.submitOwn(now, kv.SystemShard, req, func(now wire.Instant, r Reply) { then(now, r.Err) })
 	})
 }
 
