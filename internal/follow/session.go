@@ -25,6 +25,8 @@ type session struct {
 	polled          markedPoll
 	// watch is nil once a response may have been dropped.
 	watch Stream
+	// unproven means that the source has not shown the last change here since resume.
+	unproven bool
 	// anywhere means that it replays a file, for which the node need not lead.
 	anywhere bool
 }
@@ -132,19 +134,13 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 	if s.position, err = s.push(ctx, s.link.record); err != nil {
 		return err
 	}
-	found := Comparison{}
-	for start, more := []byte(nil), true; more && err == nil && found.Different == 0; {
-		start, err = found.addPage(ctx, s.link, start, s.position)
-		more = start != nil && head.Cluster != s.link.record.Cluster
-	}
-	switch {
-	case errors.Is(err, kv.ErrFutureRevision):
-		return diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
+	s.unproven = head.Cluster == s.link.record.Cluster
+	if err = s.compareKeys(ctx, !s.unproven); errors.Is(err, kv.ErrFutureRevision) {
+		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))
-	case err != nil:
+	}
+	if err != nil {
 		return err
-	case found.Different > 0:
-		return diverged("its keys differ at revision %d", int64(s.position))
 	}
 	// The watch repeats the last revision, which shows whether the source's is the same.
 	if err := s.openWatch(ctx, s.position); err != nil {
@@ -155,6 +151,30 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 		return err
 	}
 	s.link.record, s.position = r, position
+	return nil
+}
+
+// compareKeys compares the number of keys at the position, and all of them or the first ones.
+func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
+	var found Comparison
+	for start, more := []byte(nil), true; more && err == nil; more = all && start != nil {
+		if start, err = found.addPage(ctx, s.link, start, s.position); found.Different > 0 {
+			return diverged("its keys differ at revision %d", int64(s.position))
+		}
+	}
+	return err
+}
+
+// proveContinued compares all keys if the watch passes the position without repeating it. A source
+// that has lost its last writes skips their revisions.
+func (s *session) proveContinued(ctx context.Context, resp *kv.WatchResponse) error {
+	switch {
+	case len(resp.Events) > 0 && resp.Events[0].KV.ModRevision <= s.position:
+		s.unproven = false
+	case s.unproven && resp.Revision > s.position:
+		s.unproven = false
+		return s.compareKeys(ctx, true)
+	}
 	return nil
 }
 
@@ -286,7 +306,7 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 			}
 			break
 		}
-		if err := checkSizes(resp.Events); err != nil {
+		if err := cmp.Or(s.proveContinued(ctx, &resp), checkSizes(resp.Events)); err != nil {
 			return err
 		}
 		if err := s.awaitClaims(ctx, resp.Events); err != nil {

@@ -75,7 +75,10 @@ func (l link) syncUsers(ctx context.Context, passwords bool) error {
 	if !whole || listed.Revision == 0 {
 		next.Revision = own.Revision
 	}
-	if err := l.checkUnbroken(ctx); err != nil {
+	if err = l.checkUnbroken(ctx); err == nil { // a restored source's come after these are saved
+		err = l.checkContinued(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	if err := own.replace(ctx, &next); err != nil || whole {

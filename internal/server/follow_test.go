@@ -200,6 +200,26 @@ func TestSourceIsRestored(t *testing.T) {
 	}
 }
 
+// The source goes on at higher revisions, as after a recovery. Its first page of keys is the same.
+func TestSourceLosesLastWrite(t *testing.T) {
+	t.Parallel()
+	a, backup := newCluster(t, "a").start(), t.TempDir()
+	for _, key := range []byte("abcz") {
+		must(kv.Put(t.Context(), a, kv.PutRequest{Key: []byte{key}, Value: make([]byte, 1<<20)}))
+	}
+	a.stop()
+	if err := os.CopyFS(backup, os.DirFS(a.config.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	a.start().put("z")
+	b := newCluster(t, "b").follows(a).start()
+	b.stop()
+	a.stop()
+	a.config.Dir = backup
+	must(a.start().BumpRevision(t.Context(), 1000))
+	b.start().awaitStartOver("its keys differ")
+}
+
 func TestDryRunFindsDirectWriters(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t, "a").start()
