@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
@@ -23,6 +24,10 @@ type cluster struct {
 	older string
 	// nodes begins with one that runs the installed program.
 	nodes []*node
+	// others are its standby or its source, during a procedure that has two clusters.
+	others []*node
+	// wasStandby is true once the script goes on with a promoted cluster.
+	wasStandby bool
 	// owners begins with that of the default tenant.
 	owners []*owner
 	// saved is the last backup of the whole cluster.
@@ -46,7 +51,7 @@ func (o *options) runScript(s script, dir string) (passed script, err error) {
 	c.shell = shell{dir: dir, env: c.variables, transcript: log.New(file, "", log.Lmicroseconds)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	defer c.cancel(nil)
-	defer func() { c.kill(c.nodes...) }()
+	defer func() { c.kill(slices.Concat(c.nodes, c.others)...) }()
 
 	if s.has(rocksDB) {
 		c.found(o.rocksdb)
@@ -107,6 +112,7 @@ func (c *cluster) take(s step) {
 		c.check()
 	}
 	s.follow(c)
+	c.splitAgain()
 	c.check()
 	c.write()
 	c.check()

@@ -18,6 +18,9 @@ import (
 // archiveName is the folder of scheduled backups.
 const archiveName = "scheduled"
 
+// splitKeys are those of a set-up with shards.
+var splitKeys = []string{"g", "m", "t"}
+
 // node is a process with its settings. Its data directory has its name.
 type node struct {
 	processes.Process
@@ -59,8 +62,8 @@ func (c *cluster) newNode() *node {
 		"backup-to": c.path(archiveName), "backup-every": "2s", "backup-history": true,
 		"bcrypt-cost": 4,
 	})
-	if c.has(shards) {
-		n.settings["initial-shards"], n.settings["split-at"] = 4, []string{"g", "m", "t"}
+	if c.has(shards) && !c.wasStandby {
+		n.settings["initial-shards"], n.settings["split-at"] = len(splitKeys)+1, splitKeys
 	}
 	if c.has(prefixTenants) {
 		n.settings["prefix-tenants"] = true

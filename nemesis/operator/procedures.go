@@ -26,4 +26,7 @@ var procedures = []procedure{
 	{"rebuild", 0, 0, (*cluster).rebuild, (*cluster).rebuildCarelessly},
 	{"replace", 0, 0, (*cluster).replace, (*cluster).replaceCarelessly},
 	{"upgrade", 0, 0, (*cluster).upgrade, nil},
+	{"switch", 0, 0, (*cluster).switchOver, (*cluster).switchCarelessly},
+	{"fail-over", 0, 0, (*cluster).failOver, (*cluster).startStray},
+	{"start-over", 0, 0, (*cluster).startOver, nil},
 }

@@ -99,9 +99,13 @@ func isRefusal(out string, err error) bool {
 
 // says fails unless a command's output has these words, however they are spaced.
 func (s *shell) says(out, words string) {
-	if !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
+	if !hasWords(out, words) {
 		s.failf("the command does not say %q:\n%s", words, out)
 	}
+}
+
+func hasWords(out, words string) bool {
+	return strings.Contains(strings.Join(strings.Fields(out), " "), words)
 }
 
 // await repeats f until it succeeds.
