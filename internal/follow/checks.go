@@ -68,11 +68,17 @@ func (c *checker) checkFenceable(ctx context.Context, r *record) error {
 	if c.ignoresFence {
 		return errIgnoresFence
 	}
+	return checkSound(ctx, source)
+}
+
+// checkSound refuses a source that has found a corrupt member. Any endpoint may lead to that.
+func checkSound(ctx context.Context, source Source) error {
 	alarms, err := source.Alarms(ctx)
 	for _, a := range alarms {
 		if a.Kind == kv.AlarmCorrupt && fenceOf(a) == 0 {
-			return fmt.Errorf("the source has the alarm %v for its member %x, so the copy may "+
-				"be wrong", a.Kind, uint64(a.Node))
+			return kv.Invalid("the source has the alarm %v for its member %x, so a copy may be "+
+				"wrong; remove the damaged member and disarm the alarm, or stop the source",
+				a.Kind, uint64(a.Node))
 		}
 	}
 	return err

@@ -55,6 +55,9 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 			<-s.cfg.Copies
 		}
 	}()
+	if err := checkSound(ctx, s.link); err != nil {
+		return err
+	}
 	if err := s.openWatch(ctx, 0); err != nil {
 		return err
 	}

@@ -53,6 +53,9 @@ func (s *Store) compare(ctx context.Context, r *record, result *Result) (link, e
 	if err != nil {
 		return l, fmt.Errorf("%w; if the source is lost, see %s --force", err, s.promoteCommand())
 	}
+	if err := checkSound(ctx, l); err != nil {
+		return l, err
+	}
 	c := new(Comparison)
 	if err := c.addKeys(ctx, l); err != nil {
 		return l, err
@@ -92,17 +95,27 @@ func (c *Comparison) addKeys(ctx context.Context, l link) error {
 		case err != nil:
 			return err
 		case c.Different > 0:
-			if l.confirm(ctx, nil) != nil { // it has started over by itself
-				return errSuperseded
-			}
-			return kv.Invalid("the keys in %v differ from the source's at revision %d; %s",
-				kv.Range{Start: start, End: next}, int64(at), l.store.either("start the follower "+
-					"again with empty data directories", "delete the tenant, and create it again"))
+			return l.recordDifference(ctx, kv.Range{Start: start, End: next}, at)
 		default:
 			start = next
 		}
 	}
 	return nil
+}
+
+// recordDifference ends the session, so that the next one compares all keys. It returns the error
+// for the command.
+func (l link) recordDifference(ctx context.Context, keys kv.Range, at kv.Revision) error {
+	r, err := l.store.read(ctx)
+	if err != nil || !r.forwards() || r.Generation != l.record.Generation {
+		return cmp.Or(err, errSuperseded) // it has started over by itself
+	}
+	next := *r
+	next.Differs, next.Session = true, 0
+	_, err = l.store.write(ctx, next)
+	return cmp.Or(err, kv.Invalid("the keys in %v differ from the source's at revision %d; the %s "+
+		"saves its own and starts over: see %s", keys, int64(at), l.store.noun(),
+		l.store.statusCommand()))
 }
 
 // addPage compares the keys from start on, and returns the start of the next page, or nil. With

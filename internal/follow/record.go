@@ -37,6 +37,8 @@ type record struct {
 	StartedOver string `json:"started_over,omitempty"`
 	// Staged is the number of parts of the snapshot that is being replayed, if the shard has them.
 	Staged int `json:"staged,omitempty"`
+	// Differs means that a comparison has failed, and no session has repeated it yet.
+	Differs bool `json:"differs,omitempty"`
 	// Overtaken means that another follower has fenced the source, whose keys may then be stale.
 	Overtaken bool `json:"overtaken,omitempty"`
 

@@ -123,18 +123,18 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 	if next.Mode == wire.ModeFenced {
 		next.Fence = 0
 	}
-	next.Mode, next.Session = mode, s.cfg.Runtime.Random()
+	next.Mode, next.Session, next.Differs = mode, s.cfg.Runtime.Random(), false
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster
 	return next
 }
 
 // resume takes over, if the source still has the history that is here. It compares all keys if
-// the source has another ID than before, and else their number and the first ones.
+// the source has another ID than before or has differed, and else their number and the first ones.
 func (s *session) resume(ctx context.Context, head Head) (err error) {
 	if s.position, err = s.push(ctx, s.link.record); err != nil {
 		return err
 	}
-	s.unproven = head.Cluster == s.link.record.Cluster
+	s.unproven = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
 	if err = s.compareKeys(ctx, !s.unproven); errors.Is(err, kv.ErrFutureRevision) {
 		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))

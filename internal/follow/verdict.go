@@ -64,6 +64,7 @@ func (s situation) obstacles() (list []string) {
 	r := s.record
 	addIf(!s.hasQuorum(), "no leader reports: a quorum is missing, or is not upgraded yet")
 	addIf(r.Mode == wire.ModeCopying, "the copy of the source is not finished")
+	addIf(r.Differs, "its keys differ from the source's")
 	addIf(r.Overtaken, otherFence)
 	addIf(r.Full, errOverQuota.Error())
 	for t := range tasks {

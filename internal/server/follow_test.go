@@ -200,24 +200,41 @@ func TestSourceIsRestored(t *testing.T) {
 	}
 }
 
-// The source goes on at higher revisions, as after a recovery. Its first page of keys is the same.
-func TestSourceLosesLastWrite(t *testing.T) {
-	t.Parallel()
+// loseLastWrites returns a source that has lost its puts of z and tick, and a stopped follower that
+// has them. Their first pages of keys are the same.
+func loseLastWrites(t *testing.T) (_, _ *cluster) {
 	a, backup := newCluster(t, "a").start(), t.TempDir()
 	for _, key := range []byte("abcz") {
 		must(kv.Put(t.Context(), a, kv.PutRequest{Key: []byte{key}, Value: make([]byte, 1<<20)}))
 	}
+	a.put("tick", "y")
 	a.stop()
 	if err := os.CopyFS(backup, os.DirFS(a.config.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	a.start().put("z")
+	a.start().put("z", "tick")
 	b := newCluster(t, "b").follows(a).start()
 	b.stop()
 	a.stop()
 	a.config.Dir = backup
-	must(a.start().BumpRevision(t.Context(), 1000))
+	return a.start(), b
+}
+
+func TestSourceSkipsLostWrites(t *testing.T) {
+	t.Parallel()
+	a, b := loseLastWrites(t)
+	must(a.BumpRevision(t.Context(), 1000))
 	b.start().awaitStartOver("its keys differ")
+}
+
+func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
+	t.Parallel()
+	a, b := loseLastWrites(t)
+	a.put("y", "tick")
+	if _, err := b.start().Promote(t.Context(), follow.Request{}); err == nil {
+		t.Fatal("it is promoted")
+	}
+	b.awaitStartOver("its keys differ")
 }
 
 func TestDryRunFindsDirectWriters(t *testing.T) {

@@ -32,6 +32,7 @@ var troubles = []procedure{
 	{"broken snapshots", (*world).breakSnapshots},
 	{"slow revision", (*world).slowDownWatches},
 	{"empty replacement", (*world).replaceByEmpty},
+	{"corrupt member", (*world).corruptMember},
 }
 
 // trouble is what is wrong with the source of a cluster.
@@ -43,6 +44,8 @@ type trouble struct {
 	delay time.Duration
 	// replaced means that the endpoints lead to another history with the same cluster ID.
 	replaced bool
+	// isCorrupt raises an alarm for a member.
+	isCorrupt bool
 }
 
 // troubled is a source with the trouble of its cluster.
@@ -71,6 +74,13 @@ func (s troubled) Snapshot(
 func (s troubled) Watch(ctx context.Context, from kv.Revision) (follow.Stream, error) {
 	stream, err := s.source.Watch(ctx, from)
 	return lateStream{stream, s.w, s.w.now + s.from.trouble.delay}, err
+}
+
+func (s troubled) Alarms(ctx context.Context) ([]kv.Alarm, error) {
+	if s.from.trouble.isCorrupt {
+		return []kv.Alarm{{Node: 1, Kind: kv.AlarmCorrupt}}, nil
+	}
+	return s.source.Alarms(ctx)
 }
 
 // lateStream delivers nothing before a time.
@@ -134,4 +144,19 @@ func (w *world) replaceByEmpty(c *cluster) {
 		w.failf("a read takes the replacement for the source")
 	}
 	c.whileCut(func() { c.source, c.trouble.replaced = w.primary, false })
+}
+
+// corruptMember lets the follower reach a member with other values, of which the source knows.
+func (w *world) corruptMember(c *cluster) {
+	c.trouble.isCorrupt = true
+	if _, err := c.ask(follow.Request{}); !errors.Is(err, kv.ErrInvalid) {
+		w.failf("the promotion beside an alarm: %v", err)
+	}
+	c.whileCut(func() {
+		c.source = w.found("corrupt", 1, nil)
+		c.source.id = w.primary.id
+		c.source.putAll([]byte("bad"))
+	})
+	w.sleep(3 * time.Second)
+	c.whileCut(func() { c.source, c.trouble.isCorrupt = w.primary, false })
 }
