@@ -18,10 +18,14 @@ func TestMetrics(t *testing.T) {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintln(w, page)
 		}))
-		c := Client{options: Options{Endpoints: []string{s.URL, s.URL}}}
+		c, err := New(Options{Endpoints: []string{s.URL, s.URL}})
+		if err != nil {
+			t.Fatal(err)
+		}
 		if got, err := c.Metrics(t.Context()); got != want || err != nil {
 			t.Errorf("%q: %+v, %v", page, got, err)
 		}
+		c.Close()
 		s.Close()
 	}
 }
