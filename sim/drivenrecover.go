@@ -32,7 +32,7 @@ func (d *Cluster) Recover(way Way, lost []*Node) Recovery {
 	switch {
 	case way == WayAlone:
 		done.Plan = r.recoverAlone()
-	case way == WayPlan || !r.recoverInPlace():
+	case way == WayPlan || !r.recoverInPlace(done.Reports):
 		done.Way, done.Plan = WayPlan, r.recoverByPlan()
 	}
 	if done.Way != WayInPlace && done.Plan == nil {
@@ -48,7 +48,7 @@ func (d *Cluster) Recover(way Way, lost []*Node) Recovery {
 
 // recoverInPlace runs miruvor recover --lost on all survivors, and then does what the start of the
 // one with the system shard does. It reports whether the default tenant's shards go on.
-func (r *recoveryRun) recoverInPlace() bool {
+func (r *recoveryRun) recoverInPlace(reports []*recovery.Report) bool {
 	var loss repair.Loss
 	for _, id := range r.lost {
 		loss.Nodes = append(loss.Nodes, id.String())
@@ -62,15 +62,23 @@ func (r *recoveryRun) recoverInPlace() bool {
 	}
 	newest := r.newestMap()
 	return !slices.ContainsFunc(r.order, func(id kv.NodeID) bool {
-		return r.nodes[id].resumeSystem(newest) != nil
+		return r.resumeSystem(r.nodes[id], newest, reports) != nil
 	})
 }
 
-func (n *node) resumeSystem(newest *placement.Map) error {
+func (r *recoveryRun) resumeSystem(n *node, newest *placement.Map, all []*recovery.Report) error {
 	suspended, err := recovery.IsSuspended(n.engine)
-	if n.c.must(err); suspended {
-		err = n.stopped().Resume(newest)
-		n.kept = n.storedMap()
+	if n.c.must(err); !suspended {
+		return nil
 	}
+	isLost := func(id kv.NodeID) bool { return slices.Contains(r.lost, id) }
+	for _, other := range all {
+		err := recovery.CheckSurvivor(&other.Map, newest, isLost)
+		if err != nil && other.Identity.Node != n.id {
+			return err
+		}
+	}
+	err = n.stopped().Resume(newest)
+	n.kept = n.storedMap()
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -45,7 +46,7 @@ func (m *Machine) gatherMaps() Step {
 		}
 	}
 	if len(silent) == 0 {
-		return Step{Resume: s.Map}
+		return m.resume()
 	}
 	if names := strings.Join(silent, ","); names != m.awaited {
 		m.awaited = names
@@ -53,4 +54,18 @@ func (m *Machine) gatherMaps() Step {
 			"them, or stop this node and add them to miruvor recover --lost", "nodes", names)
 	}
 	return Step{}
+}
+
+func (m *Machine) resume() Step {
+	s := &m.state
+	isLost := func(id kv.NodeID) bool { return s.Lost.Has(id, s.Met[id]) }
+	for r := range m.reports() {
+		if !s.isPeer(r) || r.Map == nil {
+			continue
+		}
+		if err := recovery.CheckSurvivor(r.Map, s.Map, isLost); err != nil {
+			return Step{Stop: err}
+		}
+	}
+	return Step{Resume: s.Map}
 }

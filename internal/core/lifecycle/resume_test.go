@@ -1,11 +1,14 @@
 package lifecycle
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // n2 is lost, n3 starts late, and n4 has never run.
@@ -24,5 +27,11 @@ func TestSuspendedNodeWaitsForSurvivors(t *testing.T) {
 	p.Answered(p.clock, "c", n3, nil)
 	if step := p.Next(p.clock, p.status); step.Resume != n3.Map {
 		t.Errorf("with n3: %+v", step)
+	}
+	s.Map = new(*n3.Map)
+	s.Map.Shards = []placement.Shard{{ID: 1, Epoch: 2}}
+	n3.Map.Shards = []placement.Shard{{ID: 1, Epoch: 1, Nodes: []kv.NodeID{2, 3}}}
+	if step := p.Next(p.clock, p.status); !errors.Is(step.Stop, kv.ErrInvalid) {
+		t.Errorf("after a split that n3 has missed: %+v", step)
 	}
 }

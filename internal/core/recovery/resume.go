@@ -3,6 +3,7 @@ package recovery
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -66,6 +67,20 @@ func fitsMap(r *replica.Replayed, m *placement.Map) bool {
 	s := m.Shard(r.Shard)
 	isBehind := s != nil && !r.Shard.IsSystem() && r.Voters() == 1 && s.Epoch > r.RangeEpoch
 	return !isBehind && !m.HasMissed(&r.Descriptor)
+}
+
+// CheckSurvivor returns kv.ErrInvalid if another survivor may have recovered a shard whose split or
+// merge its own map lacks. Only the node that compares the maps can tell.
+func CheckSurvivor(theirs, newest *placement.Map, isLost func(kv.NodeID) bool) error {
+	for _, s := range theirs.Shards {
+		left := slices.DeleteFunc(slices.Clone(s.Nodes), isLost)
+		now := newest.Shard(s.ID)
+		if len(left) > 0 && len(left) <= len(s.Nodes)/2 && (now == nil || now.Epoch > s.Epoch) {
+			return kv.Invalid("another survivor has missed a split or a merge of shard %d; use a "+
+				"plan, as miruvor recover --help describes", uint32(s.ID))
+		}
+	}
+	return nil
 }
 
 // Resume durably gives the system shard the result of ResumedMap. The maps in its log are older,
