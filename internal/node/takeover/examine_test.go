@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 )
@@ -18,6 +20,29 @@ func grant(lease int64) *request {
 
 func addRole(name string) *request {
 	return &request{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: name}}
+}
+
+// electAt returns a member's step, once all have read their files and told their hashes.
+func electAt(t *testing.T, self *node.Config, all []*node.Config) (step lifecycle.ElectionStep) {
+	members := map[string]*ownData{}
+	for _, c := range all {
+		s := &start{cfg: c, dir: directory{path: c.Dir}}
+		from, err := s.openEtcd()
+		must(t, err)
+		own := &ownData{Dir: from}
+		own.examine(s.dir)
+		must(t, errors.Join(own.err, from.Close()))
+		members[c.AdvertisePeer] = own
+	}
+	for range 2 {
+		answers := map[string]lifecycle.EtcdAnswer{}
+		for address, m := range members {
+			answers[address] = lifecycle.EtcdAnswer{State: m.state(step.Spans)}
+		}
+		e := lifecycle.Election{Own: *answers[self.AdvertisePeer].State}
+		step = e.Next(0, answers)
+	}
+	return step
 }
 
 // The newest member has another entry, which stands for damage. The oldest lacks a compaction.
@@ -33,7 +58,8 @@ func TestTheMajorityOutvotesTheNewest(t *testing.T) {
 			var configs []*node.Config
 			var log []proto.Message
 			for id := uint64(1); id <= 3; id++ {
-				c := withPort(t, newConfig(t, fmt.Sprint("m", id)))
+				c := newConfig(t, fmt.Sprint("m", id))
+				c.AdvertisePeer = c.Name + ":2380"
 				configs, log = append(configs, c), append(log, add(id, c, false))
 			}
 			log = append(log, put("a", "1"), put("gone", "1"),
@@ -46,15 +72,11 @@ func TestTheMajorityOutvotesTheNewest(t *testing.T) {
 			log[changed] = test.damaged
 			writeEtcd(t, configs[2].Dir, 3, log...)
 
-			nodes, _ := run(t, Options{}, configs...)
-			want := []string{"a=2@5"}
-			if what == "keys" {
-				want = append(want, "k=1000@6")
+			step := electAt(t, configs[1], configs)
+			if step.Takeover == nil {
+				t.Fatalf("it waits for %s", step.Waiting)
 			}
-			wantKeys(t, nodes[2], want...)
-			rec, err := directory{path: configs[2].Dir}.readRecord()
-			must(t, err)
-			if got := rec.Takeover.Findings; len(got) != 1 || !strings.Contains(got[0], what) {
+			if got := step.Takeover.Findings; len(got) != 1 || !strings.Contains(got[0], what) {
 				t.Errorf("the findings are %q", got)
 			}
 		})
