@@ -44,11 +44,12 @@ func (s *Store) isNew(epoch uint64) bool {
 //	it is empty                                    it follows
 //	they lead to its successor                     it fences itself, and follows
 //	they lead to a follower, or a fenced cluster   it serves
-//	they are from before its promotion             it serves
+//	they are from before its promotion             it serves, and reports a primary or a refusal
+//	they refuse it                                 it waits
 //	they do not answer                             it waits, unless it has just been restored
 //	they lead to another primary                   kv.ErrInvalid
 //
-// It goes on asking until they answer.
+// It goes on asking until they answer, and while it has something to report.
 func (s *Store) begin(ctx context.Context) error {
 	for len(s.cfg.Endpoints) > 0 {
 		err := s.applySetting(ctx)
@@ -58,11 +59,11 @@ func (s *Store) begin(ctx context.Context) error {
 				return fmt.Errorf("--follow: %w", err)
 			}
 		}
-		pause, problem := stepPause, err
+		pause, problem, reported := stepPause, err, errUnanswered
 		if s.setting.ignored.Load() {
-			pause, problem = 2*pollPause, nil
+			pause, reported = 2*pollPause, errTwoPrimaries
 		}
-		if !errors.Is(problem, errUnanswered) {
+		if !errors.Is(problem, reported) {
 			problem = nil
 		}
 		if s.report(taskBegin, problem); err == nil || !s.cfg.Runtime.Sleep(ctx, pause) {
@@ -74,6 +75,17 @@ func (s *Store) begin(ctx context.Context) error {
 
 var errUnanswered = errors.New("this cluster has keys, and serves no client until --follow " +
 	"tells whether another has taken over; if none has, start it without --follow")
+
+var errTwoPrimaries = errors.New("this cluster takes writes, and the one at --follow may too. If " +
+	"that has taken over, back this one up and stop it; otherwise remove --follow")
+
+// settingDoubt returns the text of errTwoPrimaries while begin reports that, or else "".
+func (s *Store) settingDoubt() (text string) {
+	if s.setting.ignored.Load() {
+		s.progress.update(func() { text = s.progress.problems[taskBegin] })
+	}
+	return text
+}
 
 func (s *Store) applySetting(ctx context.Context) error {
 	r, err := s.read(ctx)
@@ -102,46 +114,36 @@ func (s *Store) applySetting(ctx context.Context) error {
 // askEndpoints applies the setting to a primary that has data.
 func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	stays := r.letsStay(s.cfg.Endpoints)
-	other, silence := s.meet(ctx, Address{Endpoints: s.cfg.Endpoints})
-	if silence != nil {
-		silence = fmt.Errorf("%w: %s", errUnanswered, silence.Error())
-	}
+	other, failure := s.meet(ctx, Address{Endpoints: s.cfg.Endpoints})
+	refuses := errors.Is(failure, kv.ErrNotReady)
 	switch {
-	case silence == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
+	case failure == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
 		return s.stepDown(ctx, r, other.Fence)
 	case stays:
-	case other.isFollower(), other.isFenced, silence != nil && s.isAsRestored(ctx):
+	case other.isFollower(), other.isFenced,
+		failure != nil && !refuses && s.layout().IsJustRestored:
 		next := *r
 		next.Stays = union(r.Stays, s.cfg.Endpoints)
 		if _, err := s.write(ctx, next); err != nil {
 			return err
 		}
-	case silence != nil:
-		return silence
+	case failure != nil:
+		return fmt.Errorf("%w: %s", errUnanswered, failure.Error())
 	default:
 		return s.errNotNew()
 	}
 	if !s.setting.ignored.Swap(true) {
 		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
 	}
-	return silence
-}
-
-// isAsRestored reports whether the cluster has no key that is newer than its backup.
-func (s *Store) isAsRestored(ctx context.Context) bool {
-	at := s.layout().RestoredAt
-	isNewer := func(pair kv.KeyValue) bool { return pair.ModRevision > at }
-	for req := (kv.RangeRequest{KeysOnly: true, BytesMax: pageBytes}); at > 0; {
-		page, err := s.Node.Range(ctx, req)
-		if err != nil || slices.ContainsFunc(page.KVs, isNewer) {
-			break
-		}
-		if !page.More {
-			return true
-		}
-		req.Start = kv.PointRange(page.KVs[len(page.KVs)-1].Key).End
+	switch {
+	case refuses:
+		return fmt.Errorf("%w. It refuses to tell: %s", errTwoPrimaries, failure.Error())
+	case failure != nil:
+		return errUnanswered
+	case other.State == kv.Primary && !other.isFenced && r.Left != kv.SourceWritable:
+		return fmt.Errorf("%w. It says that it is a primary", errTwoPrimaries)
 	}
-	return false
+	return nil
 }
 
 // letsStay reports whether endpoints were in the settings when the cluster became a primary.
@@ -179,7 +181,8 @@ func (s *Store) checkNew(ctx context.Context) error {
 }
 
 func (s *Store) errNotNew() error {
-	return kv.Invalid("this %s has data, and only a new one can follow a source that has not "+
-		"taken over from it; %s", s.noun(), s.either("start it with empty data directories, or "+
-		"without --follow", "delete it first"))
+	return kv.Invalid("this %s has data, and only a new one can follow a source that is not "+
+		"known to have taken over from it; %s", s.noun(), s.either("to follow, first keep a "+
+		"backup: move its data directories aside, since they may have writes that the source "+
+		"lacks. Without --follow it serves as a primary", "back it up, and delete it first"))
 }

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -15,18 +16,24 @@ const (
 	metricsPause = time.Minute
 )
 
+var errSourceMoves = fmt.Errorf("the source can't be fenced: %w. After --force, that third "+
+	"cluster still takes writes, which no longer arrive here", errFollowsThird)
+
 // checker looks for such obstacles on the leader.
 type checker struct {
 	*Store
 	polled               markedPoll
 	checkedAt, metricsAt time.Time
 	ignoresFence         bool
+	// found is the last obstacle. It stays while the source does not answer.
+	found error
 }
 
 // check reports them, if it is time for that.
 func (c *checker) check(ctx context.Context, r *record) {
 	switch {
 	case r.state() != kv.Following || !c.leads():
+		c.found = nil
 		c.report(taskCheck, nil)
 	case c.since(c.checkedAt) >= checkPause:
 		err := c.polled.run(c.Store, r, func() error {
@@ -35,9 +42,10 @@ func (c *checker) check(ctx context.Context, r *record) {
 			}
 			return c.checkFenceable(ctx, r)
 		})
-		if c.report(taskCheck, err); !isTransient(err) {
-			c.checkedAt = c.cfg.Runtime.Now()
+		if !isTransient(err) {
+			c.checkedAt, c.found = c.cfg.Runtime.Now(), err
 		}
+		c.report(taskCheck, cmp.Or(c.found, err))
 	}
 }
 
@@ -58,7 +66,7 @@ func (c *checker) checkFenceable(ctx context.Context, r *record) error {
 	case err != nil:
 		return err
 	case theirs.isFollower():
-		return fmt.Errorf("the source can't be fenced: %w", errFollowsThird)
+		return errSourceMoves
 	case theirs.State != "":
 		c.ignoresFence = false
 	case c.since(c.metricsAt) >= metricsPause:

@@ -60,6 +60,8 @@ type Layout struct {
 	HasSplit, HasTenants bool
 	// RestoredAt is the revision of the backup from which the node has started, or 0.
 	RestoredAt kv.Revision
+	// IsJustRestored means that the node runs for the first time since.
+	IsJustRestored bool
 }
 
 // Node is the local node. All of its methods time out by themselves.
@@ -80,7 +82,8 @@ type Source interface {
 	// is not 0, and can't be read.
 	Head(ctx context.Context, at kv.Revision) (Head, error)
 	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
-	// Peek is Range at the first endpoint that answers, whatever it leads to.
+	// Peek is Range at the first endpoint that answers, whatever it leads to. If none does, and one
+	// denies access, it returns kv.ErrNotReady.
 	Peek(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error)
 	Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error)

@@ -140,14 +140,19 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 	return cmp.Or(l.changeTenants(ctx, d), s.openTenants(ctx), own.store(ctx, &users))
 }
 
-func (l link) changeTenants(ctx context.Context, d *tenancy.Difference) error {
+func (l link) changeTenants(ctx context.Context, d *tenancy.Difference) (err error) {
+	s, unsaved, began := l.store, d.Missing, l.store.cfg.Runtime.Now()
+	defer func() {
+		if err == nil {
+			s.progress.update(func() { s.progress.listedAt = began })
+		}
+	}()
 	if d.IsEmpty() {
 		return nil
 	}
-	s, unsaved := l.store, d.Missing
 	if len(d.Deleted) > 0 {
 		switch err := l.checkContinued(ctx); {
-		case errors.Is(err, kv.ErrCompacted):
+		case errors.Is(err, kv.ErrCompacted), err == nil && !s.hasKeptContact():
 			unsaved = slices.Concat(unsaved, d.Deleted)
 		case err != nil:
 			return err
@@ -169,6 +174,14 @@ func (l link) changeTenants(ctx context.Context, d *tenancy.Difference) error {
 		return fmt.Errorf("mirror the source's tenants: %w", err)
 	}
 	return nil
+}
+
+// hasKeptContact reports whether the source has answered ever since this node last mirrored its
+// tenants. Otherwise it may have gone back in time, and deleted another tenant with the same ID.
+func (s *Store) hasKeptContact() (kept bool) {
+	p := &s.progress
+	p.update(func() { kept = p.listedAt.After(p.unreachedAt) && s.since(p.listedAt) < lagMax })
+	return kept
 }
 
 // checkContinued returns kv.ErrCompacted if the source may have been restored with its old ID.

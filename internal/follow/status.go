@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -38,6 +39,9 @@ type progress struct {
 	// currentAt is the last time from which the cluster has all of the source. behindAt is the
 	// first after that at which the source was asked, zero if it was not.
 	currentAt, behindAt time.Time
+	// listedAt is when the source's tenants were last mirrored, and unreachedAt when a task last
+	// got no answer.
+	listedAt, unreachedAt time.Time
 	// generation, seesSource and renewed are for Facts.
 	generation uint64
 	seesSource bool
@@ -74,6 +78,9 @@ func (s *Store) report(t task, err error) {
 		p.problems[t] = ""
 		if err != nil {
 			p.problems[t], due = err.Error(), now.Sub(p.loggedAt[t]) > promotionMax
+		}
+		if errors.Is(err, kv.ErrNoLeader) {
+			p.unreachedAt = now
 		}
 		if due {
 			p.loggedAt[t] = now
@@ -151,9 +158,10 @@ func (s *Store) awaitHead(ctx context.Context, r *record) error {
 	return nil
 }
 
-// status returns nil for a primary that has no source.
+// status returns nil for a primary that has no source, and no doubt about its setting.
 func (s *Store) status(r *record) *kv.FollowStatus {
-	if r == nil || r.Mode == wire.ModePrimary && len(r.Source) == 0 {
+	doubt := s.settingDoubt()
+	if r == nil || r.Mode == wire.ModePrimary && len(r.Source) == 0 && doubt == "" {
 		return nil
 	}
 	p, st := &s.progress, kv.FollowStatus{Revision: r.Last}
@@ -181,6 +189,10 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 		st.LagSeconds = max(st.LagSeconds, lag)
 	}
 	st.Problem = all.problem(taskReplay, taskLag, taskUsers, taskTenants)
+	st.Problem = cmp.Or(st.Problem, doubt)
+	if doubt != "" && st.SourceFence == kv.SourceFollows { // that was before the node started
+		st.SourceFence = ""
+	}
 	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
 	}

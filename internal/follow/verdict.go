@@ -31,7 +31,10 @@ func (s situation) verdict() *kv.Verdict {
 	for _, name := range slices.Sorted(maps.Keys(s.tenants)) {
 		t := s.tenants[name]
 		o.Forceable = o.Forceable && t.Forceable
-		if len(t.Obstacles) > 0 {
+		switch moves := errSourceMoves.Error(); {
+		case slices.Contains(t.Obstacles, moves): // the errors of a lost source must not hide it
+			o.Obstacles = slices.Insert(o.Obstacles, 0, fmt.Sprintf("tenant %s: %s", name, moves))
+		case len(t.Obstacles) > 0:
 			o.Obstacles = append(o.Obstacles, fmt.Sprintf("tenant %s: %s", name, t.Obstacles[0]))
 		}
 		if o.Loss == nil || t.Loss == nil {

@@ -61,3 +61,6 @@ func (n *Node) RestoredAt() kv.Revision {
 	}
 	return 0
 }
+
+// IsJustRestored reports whether the node runs for the first time since it was restored.
+func (n *Node) IsJustRestored() bool { return n.RestoredAt() > 0 && !n.membership.restarted }

@@ -38,7 +38,8 @@ func (c *cluster) follows(source *cluster) *cluster {
 	return c
 }
 
-func (c *cluster) launch() error {
+// spawn starts the server, and does not wait for it.
+func (c *cluster) spawn() {
 	listen := func(address *string) net.Listener {
 		l := must(net.Listen("tcp", *address))
 		*address = l.Addr().String()
@@ -52,6 +53,10 @@ func (c *cluster) launch() error {
 		With("node", c.config.Name)
 	c.server = must(server.Start(c.t.Context(), resolved, server.Options{Listeners: listeners}))
 	c.Client = must(httpclient.New(httpclient.Options{Endpoints: []string{c.config.Client}}))
+}
+
+func (c *cluster) launch() error {
+	c.spawn()
 	return c.server.WaitReady(c.t.Context(), func(string) {})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
@@ -104,6 +105,10 @@ func TestSplitPrimarySavesItsKeys(t *testing.T) {
 		return st.State == kv.Fenced && strings.Contains(st.Problem, "aside")
 	})
 	a.requireLostWriteSaved()
+	view := overview.View{Follow: must(a.server.Status(t.Context())).Follow}
+	if text := view.FollowText(); !strings.HasPrefix(text, "earlier keys: ") {
+		t.Errorf("the status lists no files: %q", text)
+	}
 	a.stop()
 	a.config.Dir, a.config.InitialShards = t.TempDir(), 1
 	a.start().requireEqual(b, b.put("new"))

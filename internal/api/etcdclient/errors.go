@@ -50,6 +50,12 @@ func needsSignIn(err error, hasToken bool) bool {
 		!hasToken && is(err, rpctypes.ErrGRPCPermissionDenied))
 }
 
+// deniesAccess reports whether an error of translate is from a member that runs, and needs another
+// user or other settings of TLS.
+func deniesAccess(err error) bool {
+	return errors.Is(err, kv.ErrNotReady) || strings.Contains(err.Error(), "tls: ")
+}
+
 // isTooLarge reports whether gRPC has refused to send or to receive a message.
 func isTooLarge(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "message larger than max")

@@ -1,6 +1,7 @@
 package etcdclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -54,14 +55,18 @@ func (c *Client) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespon
 // Peek implements follow.Source.
 func (c *Client) Peek(ctx context.Context, req kv.RangeRequest) (_ kv.RangeResponse, err error) {
 	var resp *pb.RangeResponse
+	var refusal error
 	read := unary[pb.RangeResponse]("KV/Range", rangeRequest(&req))
 	for _, ch := range c.surveys.latest().channels {
 		unchecked := &channel{member: ch.member, conn: ch.conn}
 		if resp, err = try(ctx, unchecked, quickRead, read); err == nil {
-			break
+			return *rangeResponse(&req, resp), nil
+		}
+		if deniesAccess(err) {
+			refusal = kv.Because(kv.ErrNotReady, "%v", err)
 		}
 	}
-	return *rangeResponse(&req, resp), err
+	return kv.RangeResponse{}, cmp.Or(refusal, err)
 }
 
 // Txn implements follow.Source.

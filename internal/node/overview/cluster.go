@@ -33,7 +33,7 @@ type View struct {
 	// Replicas is the replication factor: the lowest setting among the nodes, or 0 if
 	// none reports it.
 	Replicas int `json:"replicas,omitempty"`
-	// Follow is nil unless the cluster has followed another one, or is fenced.
+	// Follow is nil unless the cluster has followed another one, is told to, or is fenced.
 	Follow *kv.FollowStatus `json:"follow,omitempty"`
 	// Standbys are the clusters that follow this one.
 	Standbys []kv.Standby `json:"standbys,omitempty"`

@@ -60,17 +60,20 @@ func (t *View) diagnoseFollow() {
 	t.diagnosePromotion(f)
 }
 
-// FollowText returns lines about the source, or "" if the cluster has none.
+// FollowText returns lines about the source and saved keys, or "" if the cluster has neither.
 func (t *View) FollowText() string {
 	f := t.Follow
-	if f == nil || len(f.Source) == 0 {
+	if f == nil || len(f.Source)+len(f.Kept) == 0 {
 		return ""
 	}
-	lines := []string{SourceText(f)}
+	var lines []string
+	if len(f.Source) > 0 {
+		lines = append(lines, SourceText(f))
+	}
 	for _, field := range PromotionFields(f) {
 		lines = append(lines, field[0]+": "+field[1])
 	}
-	if f.StartedOver != "" {
+	if f.StartedOver != "" && len(f.Source) > 0 {
 		lines = append(lines, "started over: "+f.StartedOver)
 	}
 	for _, file := range f.Kept {

@@ -1,0 +1,135 @@
+package server_test
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+// stopAndRestore replaces the cluster's directory by a restored backup.
+func (h tenantHost) stopAndRestore() {
+	var file []byte
+	must(0, h.root.Backup(h.t.Context(), 0, func(r io.Reader) (err error) {
+		file, err = io.ReadAll(r)
+		return err
+	}))
+	h.stop()
+	h.config.Dir = h.t.TempDir()
+	from := repair.Backup{Name: "backup", File: bytes.NewReader(file)}
+	must(node.Restore(must(h.config.Resolve()).Node, from))
+}
+
+// startAndBlock starts a cluster that must not serve, and waits for a reason with a text.
+func (c *cluster) startAndBlock(text string) {
+	c.t.Helper()
+	c.spawn()
+	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
+		st := must(c.server.Status(c.t.Context()))
+		if strings.Contains(st.Waiting, text) {
+			return
+		}
+		if st.Ready || time.Now().After(end) {
+			c.t.Fatalf("it is ready (%v), or waits for %q", st.Ready, st.Waiting)
+		}
+	}
+}
+
+func (c *cluster) awaitDoubt(text string) {
+	c.t.Helper()
+	c.await(text, func(st *kv.FollowStatus) bool {
+		return strings.Contains(st.Problem, text) && st.SourceFence != kv.SourceFollows
+	})
+}
+
+func TestStandbySavesTenantWhoseIDWasReused(t *testing.T) {
+	t.Parallel()
+	a, earlier := newTenantHost(t, "a"), t.TempDir()
+	a.create("shop", kvjson.TenantChange{})
+	a.stop()
+	must(0, os.CopyFS(earlier, os.DirFS(a.config.Dir)))
+	a.start()
+	a.root = a.as("root", "")
+	a.create("late", kvjson.TenantChange{}).put("kept")
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitKeys("late", "", 1)
+	a.stop()
+	b.awaitObstacle(a.config.Client)
+
+	address := a.config.Client
+	a.config.Dir, a.config.Client = earlier, "127.0.0.1:0" // unseen by b
+	a.start()
+	a.root = a.as("root", "")
+	a.create("probe", kvjson.TenantChange{})
+	must(0, a.root.DeleteTenant(t.Context(), "probe"))
+	a.stop()
+	a.config.Client = address
+	a.start()
+	b.await("the tenant's file", func(st *kv.FollowStatus) bool {
+		return strings.Contains(strings.Join(st.Kept, ""), "-shard-")
+	})
+}
+
+func TestRestoredPrimaryHeedsRefusal(t *testing.T) {
+	t.Parallel()
+	a, b := newTenantHost(t, "a"), newTenantHost(t, "b")
+	a.stopAndRestore()
+	a.config.Follow = []string{b.config.Client}
+	a.startAndBlock("--follow-user")
+}
+
+func TestOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
+	t.Parallel()
+	a, b := newTenantHost(t, "a"), newTenantHost(t, "b")
+	a.create("shop", kvjson.TenantChange{})
+	b.stop()
+	a.stopAndRestore()
+	a.follows(b.cluster).start()
+	b.start()
+	a.awaitDoubt("refuses to tell")
+	b.stop()
+
+	a.root, a.config.Follow = a.as("root", ""), nil
+	a.stopAndRestore()
+	a.start()
+	a.as("shop", "").put("newer")
+	a.stop()
+	a.follows(b.cluster).startAndBlock("serves no client")
+}
+
+func TestRecoveredPrimaryReportsOtherPrimary(t *testing.T) {
+	t.Parallel()
+	b := newCluster(t, "b").start()
+	a := newCluster(t, "a").follows(b).start()
+	a.promote(follow.Request{})
+	b.stop()
+	b.follows(a).start().awaitObstacle("")
+	a.awaitSource(kv.SourceFollows)
+	a.loseTo(b)
+	must(repair.Recover(a.config.Dir))
+	a.start().awaitDoubt("it is a primary")
+}
+
+func TestForceNamesTenantThatMovesIn(t *testing.T) {
+	t.Parallel()
+	a, third := newTenantHost(t, "a"), newTenantHost(t, "third")
+	third.create("shop", kvjson.TenantChange{})
+	a.create("in", third.asSource("shop"))
+	a.awaitTenant("in", kv.Following, "")
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitObstacle("third cluster")
+	a.stop()
+	b.awaitTenant("in", kv.Following, a.config.Client)
+	doubts := b.root.promote(follow.Request{Force: true}).Loss.Doubts
+	if !strings.Contains(strings.Join(doubts, ""), "third cluster still takes writes") {
+		t.Errorf("the doubts are %q", doubts)
+	}
+}
