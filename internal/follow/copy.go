@@ -83,7 +83,7 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 		err = s.switchTo(ctx, snap, head, cause)
 	}
 	if err == nil {
-		s.verified, s.inDoubt, s.unproven = verifiedKeys{all: true}, false, false
+		s.verified, s.inDoubt, s.unconfirmed = verifiedKeys{all: true}, false, false
 		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
 			"took", s.since(began))
 	}

@@ -25,8 +25,8 @@ type session struct {
 	polled          markedPoll
 	// watch is nil once a response may have been dropped.
 	watch Stream
-	// unproven means that the source has not shown the last change here since resume.
-	unproven bool
+	// unconfirmed means that the source has not shown the last change here since resume.
+	unconfirmed bool
 	// anywhere means that it replays a file, for which the node need not lead.
 	anywhere bool
 }
@@ -134,8 +134,8 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 	if s.position, err = s.push(ctx, s.link.record); err != nil {
 		return err
 	}
-	s.unproven = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
-	if err = s.compareKeys(ctx, !s.unproven); errors.Is(err, kv.ErrFutureRevision) {
+	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
+	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
 		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))
 	}
@@ -170,9 +170,9 @@ func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
 func (s *session) proveContinued(ctx context.Context, resp *kv.WatchResponse) error {
 	switch {
 	case len(resp.Events) > 0 && resp.Events[0].KV.ModRevision <= s.position:
-		s.unproven = false
-	case s.unproven && resp.Revision > s.position:
-		s.unproven = false
+		s.unconfirmed = false
+	case s.unconfirmed && resp.Revision > s.position:
+		s.unconfirmed = false
 		return s.compareKeys(ctx, true)
 	}
 	return nil
