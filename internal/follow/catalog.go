@@ -81,7 +81,7 @@ func (s *Store) Catalog(ctx context.Context, p Poll) (*Catalog, error) {
 	if len(users.Tenants) > 0 { // 0.3.0 changes quotas and shards outside the catalog
 		version = m.Version()
 	}
-	c.Version = fmt.Sprint(c.Cluster, version, users.version, users.Revision)
+	c.Version = fmt.Sprint(c.Cluster, version, users.version, users.checksum)
 	if c.Version != p.Known {
 		c.Contents = &Contents{tenancy.NewExport(m, users.Tenants), users.ForStandby(m)}
 	}

@@ -111,6 +111,10 @@ type Source interface {
 	Close()
 }
 
+// ErrDenied is the error of a Source that runs, and refuses the follower's credentials. That is not
+// the fault of the follower's clients, so they get kv.ErrNotReady.
+var ErrDenied = kv.Because(kv.ErrNotReady, "the source refuses the credentials")
+
 // Head is a source's identity and current revision.
 type Head struct {
 	Cluster  kv.ClusterID

@@ -163,7 +163,7 @@ func (c *Comparison) addLeasesAndUsers(ctx context.Context, l link) error {
 		err = l.mendLeases(ctx, leases.IDs)
 	}
 	if err == nil {
-		err = l.syncUsers(ctx, true)
+		err = l.copyUsers(ctx, usersCheck{relist: true, passwords: true})
 	}
 	if c.Leases = len(leases.IDs); err != nil || !l.store.sharesUsers(l.record) {
 		return err

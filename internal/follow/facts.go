@@ -29,6 +29,8 @@ type Facts struct {
 	// clients still renew there.
 	SeesSource bool `json:"sees_source,omitempty"`
 	Renewed    int  `json:"renewed,omitempty"`
+	// Denied means that it answers with ErrDenied.
+	Denied bool `json:"denied,omitempty"`
 }
 
 // FactsPause is the time between two exchanges of facts.
@@ -41,7 +43,7 @@ func (s *Store) Facts() (f Facts, needed bool) {
 	p.update(func() {
 		f.Problems, f.Strays, f.Generation = p.problems, p.status.Strays, p.generation
 		f.Revision, f.SourceRevision = p.status.Revision, p.status.SourceRevision
-		f.SeesSource, f.Renewed = p.seesSource, p.renewed
+		f.SeesSource, f.Denied, f.Renewed = p.seesSource, p.denied, p.renewed
 		if at := s.limitByCatalog(p.currentAt); !at.IsZero() {
 			f.CurrentAge = new(s.since(at))
 		}

@@ -136,6 +136,11 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 			return err
 		}
 	}
+	if users.Revision < own.Revision || c.LastID == 0 { // a tenant's users go without a revision
+		if err := l.saveLostUsers(ctx, own, &users); err != nil {
+			return err
+		}
+	}
 	// Rights are revoked even if a tenant fails. Its users have none until it is here.
 	return cmp.Or(l.changeTenants(ctx, d), s.openTenants(ctx), own.store(ctx, &users))
 }

@@ -24,8 +24,7 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		return err
 	}
 	found, head, unseen := d.lookAt(ctx, source, r)
-	// With a lower revision it was restored, or is a new cluster with the same ID.
-	if found == kv.SourceWritable && r.Forced && head.Revision >= r.Last {
+	if found == kv.SourceWritable && r.Forced && r.mayLeadTo(head.Revision) {
 		if err = d.fenceOld(ctx, source, r); err == nil {
 			found = kv.SourceFenced
 			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
@@ -36,7 +35,10 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 	if found == kv.SourceFenced {
 		renewed = d.renewedBehindFence(ctx, source)
 	}
-	d.progress.update(func() { d.progress.seesSource, d.progress.renewed = unseen == nil, renewed })
+	p := &d.progress
+	p.update(func() {
+		p.seesSource, p.denied, p.renewed = unseen == nil, errors.Is(unseen, ErrDenied), renewed
+	})
 	if unseen != nil || found == r.Left {
 		return err
 	}
@@ -49,11 +51,28 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 	return errors.Join(err, unrecorded)
 }
 
+// mayLeadTo reports whether the old source can have reached a revision by its own writes. Otherwise
+// it was restored, perhaps with a bump like ForcedBump, or is a new cluster with the same ID.
+func (r *record) mayLeadTo(rev kv.Revision) bool {
+	return r.Last <= rev && rev < r.Last+ForcedBump/2
+}
+
 // left returns r with what is now known of the old source.
 func (r *record) left(as kv.SourceFence) record {
 	next := *r
 	next.Left, next.Forced = as, false
 	return next
+}
+
+// unseenSource returns what is known of an old source that is silent, or denies access.
+func (r *record) unseenSource(denied bool) kv.SourceFence {
+	switch {
+	case r.Left == kv.SourceFenced:
+		return kv.SourceWasFenced
+	case denied:
+		return kv.SourceDenied
+	}
+	return kv.SourceUnknown
 }
 
 // lookAt returns an error unless the old source answers at its address.
@@ -81,8 +100,7 @@ func (s *Store) lookAt(
 	switch head, err = source.Head(ctx, 0); {
 	case err != nil:
 		return "", head, err
-	case head.Cluster != r.Cluster, theirs.State == kv.Primary && theirs.Fence == r.Fence,
-		r.Forced && head.Revision >= r.Last+ForcedBump: // it was restored from this cluster
+	case head.Cluster != r.Cluster, theirs.State == kv.Primary && theirs.Fence == r.Fence:
 		return "", head, kv.Invalid("the old source's address leads to cluster %v", head.Cluster)
 	}
 	return kv.SourceWritable, head, nil
@@ -127,7 +145,7 @@ func (s *Store) settleSource(
 	case req.SourceGone:
 		found, err = kv.SourceGone, nil
 	case !req.Fence && err != nil:
-		return r, situation{record: r}.sourceFence(), nil
+		return r, r.unseenSource(errors.Is(err, ErrDenied)), nil
 	case !req.Fence:
 		return r, found, nil
 	case found == kv.SourceWritable:

@@ -77,7 +77,7 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 	case req.Cancel:
 		r, err = s.cancel(ctx, r)
 	case req.Force:
-		err = s.checkSourceGone(ctx, r)
+		result.SourceFence, err = s.checkSourceGone(ctx, r)
 	case r.state() == kv.Following || req.DryRun:
 		err = s.examine(ctx, r, req, &result)
 	}
@@ -197,8 +197,9 @@ func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
 	return r, err
 }
 
-// checkSourceGone refuses to lose writes without need.
-func (s *Store) checkSourceGone(ctx context.Context, r *record) error {
+// checkSourceGone refuses to lose writes without need. It tells if the source denies access: that
+// may be another cluster at its address, which must not stop a promotion.
+func (s *Store) checkSourceGone(ctx context.Context, r *record) (kv.SourceFence, error) {
 	l, err := s.linkFor(ctx, r)
 	if err == nil {
 		err = l.checkUnbroken(ctx)
@@ -210,10 +211,13 @@ func (s *Store) checkSourceGone(ctx context.Context, r *record) error {
 		_, err = l.fetchCatalog(ctx, Poll{})
 	}
 	if err == nil {
-		return kv.Invalid("the source runs, so nothing need be lost: promote without --force, " +
-			"or stop the source first")
+		return "", kv.Invalid("the source runs, so nothing need be lost: promote without " +
+			"--force, or stop the source first")
 	}
-	return ctx.Err()
+	if errors.Is(err, ErrDenied) {
+		return kv.SourceDenied, ctx.Err()
+	}
+	return "", ctx.Err()
 }
 
 // awaitPromotion records a promotion unless one is under way, and returns the primary's record.

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -139,6 +140,9 @@ func (s *Store) learn(state wire.ModeState) (*record, error) {
 	r := &record{Mode: state.Mode, Epoch: state.Epoch}
 	if err := json.Unmarshal(state.Data, r); err != nil && r.Epoch > 0 {
 		return nil, fmt.Errorf("%w: the state of following: %w", kv.ErrCorrupt, err)
+	}
+	if s.tenant == nil && r.Mode == wire.ModePrimary && r.Fence != 0 && !r.Forced {
+		r.Left = cmp.Or(r.Left, kv.SourceFenced) // 0.3.0 stored none
 	}
 	s.setting.note(r)
 	for {

@@ -42,9 +42,10 @@ type progress struct {
 	// listedAt is when the source's tenants were last mirrored, and unreachedAt when a task last
 	// got no answer.
 	listedAt, unreachedAt time.Time
-	// generation, seesSource and renewed are for Facts.
+	// generation, seesSource, denied and renewed are for Facts.
 	generation uint64
 	seesSource bool
+	denied     bool
 	renewed    int
 	// heard has the facts of the other nodes, as of heardAt.
 	heard   []Facts

@@ -34,6 +34,8 @@ type Store struct {
 	clients clients
 	// sourceID is the cluster ID in the source's last answer.
 	sourceID atomic.Uint64
+	// usersListedIn is the last session in which this node has listed the source's users.
+	usersListedIn atomic.Uint64
 
 	// catalog is the source's last, which has no contents if the source tells none. mirroredAt is
 	// the last time at which this cluster had the same tenants.

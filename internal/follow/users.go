@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -20,6 +21,8 @@ type ownUsers struct {
 	auth.Tables
 	records kv.RecordStore
 	version uint64
+	// checksum is that of the record as it was read. A restored cluster uses its versions again.
+	checksum uint32
 }
 
 func (s *Store) readUsers(ctx context.Context) (*ownUsers, error) {
@@ -28,7 +31,7 @@ func (s *Store) readUsers(ctx context.Context) (*ownUsers, error) {
 		return nil, err
 	}
 	tables, err := auth.ParseTables(r)
-	return &ownUsers{tables, s.Node, r.Version}, err
+	return &ownUsers{tables, s.Node, r.Version, crc32.ChecksumIEEE(r.Data)}, err
 }
 
 // replace stores the source's tables. It returns kv.ErrConflict if u is no longer current.
@@ -49,10 +52,9 @@ func (u *ownUsers) store(ctx context.Context, next *auth.Tables) error {
 	return err
 }
 
-// syncUsers mirrors the source's users and roles, with its catalog if it has one. Otherwise only a
-// snapshot has their passwords, so the permissions come first. If the source has no revision of its
-// users, a new password shows in nothing else; then it is found only with passwords set.
-func (l link) syncUsers(ctx context.Context, passwords bool) error {
+// copyUsers mirrors the source's users and roles, with its catalog if it has one. Otherwise only a
+// snapshot has their passwords, so the permissions come first.
+func (l link) copyUsers(ctx context.Context, check usersCheck) error {
 	if !l.store.sharesUsers(l.record) {
 		return nil
 	}
@@ -63,25 +65,42 @@ func (l link) syncUsers(ctx context.Context, passwords bool) error {
 	if err := l.mirrorCatalog(ctx, own); !errors.Is(err, errNoCatalog) {
 		return err
 	}
-	listed, err := l.Users(ctx, &own.Tables)
-	if err != nil || listed == &own.Tables {
+	known := &own.Tables
+	if check.relist {
+		known = unknownUsers
+	}
+	listed, err := l.Users(ctx, known)
+	if err != nil || listed == known {
 		return err
 	}
 	next := listed.WithPasswordsOf(&own.Tables)
-	if listed.Revision == 0 && next.Equal(&own.Tables) && (!passwords || len(next.Users) == 0) {
+	if next.Equal(&own.Tables) && (listed.Revision == own.Revision ||
+		listed.Revision == 0 && (!check.passwords || len(next.Users) == 0)) {
 		return nil
 	}
-	whole := len(next.Users) == 0 || keepsPasswords(&own.Tables, listed)
-	if !whole || listed.Revision == 0 {
-		next.Revision = own.Revision
-	}
+	return l.takeListed(ctx, own, &next)
+}
+
+// takeListed stores the source's list of users, and then gets the passwords that may have changed.
+func (l link) takeListed(ctx context.Context, own *ownUsers, next *auth.Tables) (err error) {
 	if err = l.checkUnbroken(ctx); err == nil { // a restored source's come after these are saved
 		err = l.checkContinued(ctx)
+	}
+	if err == nil {
+		err = l.saveLostUsers(ctx, own, next)
 	}
 	if err != nil {
 		return err
 	}
-	if err := own.replace(ctx, &next); err != nil || whole {
+	lost := own.areLostIn(next)
+	whole := len(next.Users) == 0 || !lost && keepsPasswords(&own.Tables, next)
+	switch {
+	case !whole && lost:
+		next.Revision--
+	case !whole || next.Revision == 0:
+		next.Revision = own.Revision
+	}
+	if err := own.replace(ctx, next); err != nil || whole {
 		return err
 	}
 	file, err := l.Snapshot(ctx, func(_, _ int64) {})
@@ -91,6 +110,9 @@ func (l link) syncUsers(ctx context.Context, passwords bool) error {
 	defer func() { _ = file.Close() }()
 	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{})
 	if err = l.confirm(ctx, err); err != nil {
+		return err
+	}
+	if err := l.saveLostUsers(ctx, own, &sum.Tables); err != nil {
 		return err
 	}
 	return own.replace(ctx, &sum.Tables)

@@ -131,10 +131,10 @@ func (s situation) sourceFence() kv.SourceFence {
 		return kv.SourceUnknown
 	case !r.observes() || isSeen:
 		return r.Left
-	case r.Left == kv.SourceFenced:
-		return kv.SourceWasFenced
 	}
-	return kv.SourceUnknown
+	return r.unseenSource(slices.ContainsFunc(s.nodes, func(n Facts) bool {
+		return n.Leads && n.Denied
+	}))
 }
 
 // sourceRenewals counts the leases that clients keep alive at the old source.

@@ -71,10 +71,12 @@ type SourceFence string
 const (
 	// SourceFenced: it refuses writes.
 	SourceFenced SourceFence = "fenced"
-	// SourceWasFenced: it does not answer, and refused writes when it last did.
+	// SourceWasFenced: it does not answer or denies access, and refused writes when last seen.
 	SourceWasFenced SourceFence = "was_fenced"
 	// SourceUnknown: it may be fenced, or take writes.
 	SourceUnknown SourceFence = "unknown"
+	// SourceDenied: it runs and may take writes, but refuses this cluster's credentials.
+	SourceDenied SourceFence = "denied"
 	// SourceWritable: it takes writes, and so does this cluster.
 	SourceWritable SourceFence = "writable"
 	// SourceFollows: it has become a standby of this cluster.

@@ -179,3 +179,34 @@ func TestVerdictTurnsBad(t *testing.T) {
 		t.Errorf("first %+v, then %+v with %+v", loss, again, again.Loss)
 	}
 }
+
+func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	a.loseTo(b)
+	b.stop()
+	must(a.start().BumpRevision(t.Context(), follow.ForcedBump+10))
+	b.start().awaitSource(kv.SourceWritable)
+	a.put("not fenced")
+	b.promote(follow.Request{Fence: true})
+	a.awaitState(kv.Fenced)
+}
+
+func TestOldSourceDeniesAccess(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	b.stop()
+	a.addRoot("root")
+	if err := a.SetAuth(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	b.start().awaitObstacle("--follow-user")
+	for _, req := range []follow.Request{{Force: true}, {}} {
+		if got := b.promote(req).SourceFence; got != kv.SourceDenied {
+			t.Errorf("%+v finds the source %s", req, got)
+		}
+	}
+	b.awaitSource(kv.SourceDenied)
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -74,7 +75,7 @@ func translate(endpoint string, err error, isWrite bool) error {
 	sentinel, text := kv.ErrNoLeader, status.Convert(err).Message()
 	switch {
 	case needsSignIn(err, false) || is(err, rpctypes.ErrGRPCAuthFailed):
-		sentinel = kv.ErrNotReady // it is not the fault of this cluster's client
+		sentinel = follow.ErrDenied
 		text += "; --follow-user or --follow-cert must name a user with the role root, or a " +
 			"tenant's own user; a tenant with a prefix needs root and --follow-tenant"
 	case !isWrite && strings.Contains(text, "error reading server preface"):

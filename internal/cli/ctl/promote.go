@@ -174,6 +174,9 @@ func describeFence(r *follow.Result) string {
 	case r.SourceFence == kv.SourceWritable:
 		return fmt.Sprintf("! the old source (%s) takes writes again. Stop it, or repeat this "+
 			"command with --fence.", source)
+	case r.SourceFence == kv.SourceDenied:
+		return fmt.Sprintf("! the old source (%s) runs and may take writes. It refuses the "+
+			"credentials, so it can't be fenced. Stop it.", source)
 	case r.SourceFence == kv.SourceUnknown, r.SourceFence == "" && r.Loss != nil:
 		return fmt.Sprintf("The old source (%s) may take writes. Keep it stopped, or start it "+
 			"with --follow as the standby. If it is gone for good, say so with --source-gone.",

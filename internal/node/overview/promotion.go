@@ -18,6 +18,9 @@ func (t *View) diagnosePromotion(f *kv.FollowStatus) {
 		t.report("the old source takes writes again, and so does this cluster")
 		t.advise("Stop it, or run miruvor promote --fence. If its clients are to stay there, " +
 			"stop this cluster instead.")
+	case f.SourceFence == kv.SourceDenied:
+		t.report("%s", FenceText(f))
+		t.advise("Stop it, or give this cluster a --follow-user whom it accepts.")
 	case f.SourceRenewals > 0:
 		t.report("clients still renew leases at the old source, so a lock can have two holders")
 		t.advise("Stop the old source, and point its clients here.")
@@ -52,8 +55,9 @@ func VerdictText(o *kv.Verdict) string {
 
 var fenceTexts = map[kv.SourceFence]string{
 	kv.SourceFenced:    "the old source is fenced",
-	kv.SourceWasFenced: "the old source does not answer, and was fenced when it last did",
+	kv.SourceWasFenced: "the old source does not answer or denies access, and was last seen fenced",
 	kv.SourceUnknown:   "the old source does not answer, and may take writes",
+	kv.SourceDenied:    "the old source runs and may take writes, but refuses the credentials",
 	kv.SourceWritable:  "the old source takes writes again",
 	kv.SourceFollows:   "the old source has become a standby",
 	kv.SourceGone:      "the old source is gone, and no longer watched",

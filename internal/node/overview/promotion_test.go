@@ -14,6 +14,7 @@ func TestPromotionTroubles(t *testing.T) {
 			Verdict: &kv.Verdict{Obstacles: []string{"an alarm"}},
 		},
 		"[the old source takes writes":       {SourceFence: kv.SourceWritable},
+		"[the old source runs":               {SourceFence: kv.SourceDenied},
 		"[clients still renew":               {SourceFence: kv.SourceFenced, SourceRenewals: 1},
 		"[] [the old source may take writes": {State: kv.Primary, SourceFence: kv.SourceUnknown},
 		"[] []":                              {State: kv.Primary, SourceFence: kv.SourceWasFenced},

@@ -17,6 +17,7 @@ const fences = {
   fenced: 'fenced',
   was_fenced: 'fenced when it last answered',
   unknown: 'may be fenced, or take writes',
+  denied: 'refuses the credentials, and may take writes',
   writable: 'takes writes again',
   follows: 'a standby',
   gone: 'gone',
@@ -35,7 +36,7 @@ export function following(follow) {
   const { verdict, source_fence: fence = '', source_renewals: renewals } = follow
   const problems = verdict?.obstacles ?? (follow.problem ? [follow.problem] : [])
   const isStuck = state === 'following' && problems.length > 0
-  const isBad = follow.problem || isStuck || fence === 'writable' || renewals
+  const isBad = follow.problem || isStuck || ['writable', 'denied'].includes(fence) || renewals
   const facts = Object.entries({
     Source: follow.source?.join(', '),
     Revision: follow.revision,
