@@ -47,7 +47,12 @@ func (w *world) newClock() ownClock {
 // dieAmidPromotion stops a follower that has fenced its source. The operator goes on with that.
 func (w *world) dieAmidPromotion(c *cluster) {
 	old := c.source
-	w.spawn(nil, func() { _, _ = c.ask(follow.Request{}) })
+	w.spawn(nil, func() {
+		for old.mode.Epoch == 0 { // a node may not know its leader yet
+			_, _ = c.ask(follow.Request{})
+			w.sleep(time.Second)
+		}
+	})
 	w.await(forever, func() bool { return old.mode.Epoch > 0 })
 	c.halt()
 	w.awaitFenced(old)
