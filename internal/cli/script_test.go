@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 
 // TestScripts runs testdata/*.txtar, with the command as a process. The scripts called
 // node_* run real nodes; the others have a server with a fake store at
-// $MIRUVOR_ENDPOINTS. $PORT1 to $PORT9 are free.
+// $MIRUVOR_ENDPOINTS. $PORT1 to $PORT12 are free.
 func TestScripts(t *testing.T) {
 	pattern := "testdata/*.txtar"
 	if !suite.Long() {
@@ -122,7 +122,7 @@ func setup(env *testscript.Env) error {
 	env.Setenv("DEPLOY", deploy)
 	// The race detector would delay the end of every process by a second.
 	env.Setenv("GORACE", "atexit_sleep_ms=0")
-	for n := range 9 {
+	for n := range 12 {
 		port, err := freePort()
 		if err != nil {
 			return err
