@@ -53,7 +53,7 @@ type hostCalls interface {
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {
 	ctx, cancel := context.WithCancel(context.Background())
 	copies := make(chan struct{}, copiesMax)
-	kept := &keptFiles{dir: snapshotDir(&c.Node), node: c.Node.Name}
+	kept := newKeptFiles(snapshotDir(&c.Node), c.Node.Name)
 	tenants := &tenantStores{
 		TenantAdmin: s.node, node: s.node, ctx: ctx,
 		configure: func(t follow.Node, id kv.ShardID) follow.Config {
@@ -124,7 +124,7 @@ func (s *Server) followConfig(
 		return s.askForwarded(ctx, id, after)
 	}
 	cfg.Save = func(ctx context.Context, keep follow.Keep) (string, error) {
-		return kept.save(ctx, t, id, keep)
+		return kept.save(ctx, t, keptKind{id, s.ownerOf(id), keep})
 	}
 	cfg.Kept = func() []string { return kept.of(id) }
 	return cfg

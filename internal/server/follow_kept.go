@@ -23,13 +23,13 @@ import (
 
 // keptFiles are a node's snapshots of keys that a follower has replaced:
 //
-//	before-start-over[-shard-ID]-REVISION[.NUMBER][.compacted].db
+//	before-start-over[-TENANT-shard-ID]-REVISION[.NUMBER][.compacted].db
 //
 // NUMBER tells apart the files of one revision, and ".compacted" stands for follow.KeepRecent.
 type keptFiles struct {
 	node string
-	// mu is held while the directory is read or written. Without a data directory, dir is empty
-	// until the first file.
+	// mu is held while files are listed, named or removed, and not while one is written. Without a
+	// data directory, dir is empty until the first file.
 	mu  sync.Mutex
 	dir string
 	// listed has the files, oldest first.
@@ -43,13 +43,27 @@ type keptFile struct {
 	written time.Time
 }
 
-var keptName = regexp.MustCompile(`^before-start-over(?:-shard-(\d+))?-[\d.]+(compacted\.)?db$`)
+var keptName = regexp.MustCompile(`^before-start-over(?:.*-shard-(\d+))?-[\d.]+(compacted\.)?db$`)
 
 // A node has at most so many files of each tenant. Recent ones replace the oldest of their kind.
 const (
 	keptRecentMax = 3
 	keptAlwaysMax = 8
 )
+
+// keptPart is the pattern for the names of files that are being written.
+const keptPart = "before-start-over*.part"
+
+// newKeptFiles removes what a crash has left unfinished.
+func newKeptFiles(dir, node string) *keptFiles {
+	entries, _ := os.ReadDir(dir) // a failure shows when a file is saved
+	for _, e := range entries {
+		if unfinished, _ := filepath.Match(keptPart, e.Name()); unfinished {
+			_ = os.Remove(filepath.Join(dir, e.Name())) // it only takes space
+		}
+	}
+	return &keptFiles{dir: dir, node: node}
+}
 
 // run notices the files that the operator deletes, until ctx ends.
 func (k *keptFiles) run(ctx context.Context) {
@@ -94,46 +108,87 @@ func (k *keptFiles) of(shard kv.ShardID) (names []string) {
 	return names
 }
 
+// keptKind says whose keys a file has, and for how long.
+type keptKind struct {
+	shard kv.ShardID
+	// owner is nil for the default tenant.
+	owner *auth.TenantSettings
+	keep  follow.Keep
+}
+
+// ownerOf returns a tenant's settings, or nil for the default tenant.
+func (s *Server) ownerOf(id kv.ShardID) *auth.TenantSettings {
+	shard := s.node.ShardMap().Shard(id)
+	if shard == nil || shard.Tenant == nil {
+		return nil
+	}
+	t := shard.Tenant
+	return &auth.TenantSettings{
+		Name: t.Name, Prefix: t.Prefix, QuotaBytes: t.QuotaBytes, Share: t.Share,
+		Cluster: s.node.Standing().Cluster, ID: t.ID,
+	}
+}
+
 // save implements follow.Config.Save.
-func (k *keptFiles) save(
-	ctx context.Context, t kv.Tenant, shard kv.ShardID, keep follow.Keep,
-) (_ string, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	defer k.list()
-	if k.dir == "" {
-		if k.dir, err = os.MkdirTemp("", "miruvor-kept-"); err != nil {
-			return "", err
-		}
-	}
-	earlier := slices.DeleteFunc(k.list(), func(f keptFile) bool {
-		return f.shard != shard || f.keep != keep
-	})
-	if keep == follow.KeepAlways && len(earlier) >= keptAlwaysMax {
-		return "", fmt.Errorf("%s has %d files like %s, the maximum; move or delete some", k.node,
-			len(earlier), earlier[0].path)
-	}
-	part := filepath.Join(k.dir, "before-start-over.part")
-	rev, err := writeSnapshot(ctx, t, part)
+func (k *keptFiles) save(ctx context.Context, t kv.Tenant, kind keptKind) (string, error) {
+	part, err := k.begin(kind)
 	if err != nil {
 		return "", err
 	}
-	path := k.freePath(shard, rev, keep)
+	defer func() { _ = os.Remove(part.Name()) }() // unless it is renamed
+	rev, err := writeSnapshot(ctx, t, kind.owner, part)
+	if err = errors.Join(err, part.Sync(), part.Close()); err != nil {
+		return "", err
+	}
+	return k.finish(part.Name(), kind, rev)
+}
+
+// begin creates an unfinished file, if the tenant may have another.
+func (k *keptFiles) begin(kind keptKind) (_ *os.File, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.dir == "" {
+		if k.dir, err = os.MkdirTemp("", "miruvor-kept-"); err != nil {
+			return nil, err
+		}
+	}
+	if earlier := k.like(kind); kind.keep == follow.KeepAlways && len(earlier) >= keptAlwaysMax {
+		return nil, fmt.Errorf("%s has %d files like %s, the maximum; move or delete some", k.node,
+			len(earlier), earlier[0].path)
+	}
+	return os.CreateTemp(k.dir, keptPart)
+}
+
+// finish gives a file its name, and removes those that it replaces.
+func (k *keptFiles) finish(part string, kind keptKind, rev kv.Revision) (_ string, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	defer k.list()
+	earlier, path := k.like(kind), k.freePath(kind, rev)
 	if err := errors.Join(os.Rename(part, path), syncDir(k.dir)); err != nil {
 		return "", err
 	}
-	for ; keep == follow.KeepRecent && len(earlier) >= keptRecentMax; earlier = earlier[1:] {
+	for ; kind.keep == follow.KeepRecent && len(earlier) >= keptRecentMax; earlier = earlier[1:] {
 		err = errors.Join(err, os.Remove(earlier[0].path))
 	}
 	return path + " on " + k.node, err
 }
 
-func (k *keptFiles) freePath(shard kv.ShardID, rev kv.Revision, keep follow.Keep) string {
+func (k *keptFiles) like(kind keptKind) []keptFile {
+	return slices.DeleteFunc(k.list(), func(f keptFile) bool {
+		return f.shard != kind.shard || f.keep != kind.keep
+	})
+}
+
+func (k *keptFiles) freePath(kind keptKind, rev kv.Revision) string {
 	stem, end := filepath.Join(k.dir, "before-start-over"), ".db"
-	if shard != kv.DefaultTenant {
-		stem += fmt.Sprintf("-shard-%d", uint64(shard))
+	if kind.owner != nil {
+		stem += "-" + kind.owner.Name
 	}
-	if stem += fmt.Sprintf("-%d", int64(rev)); keep == follow.KeepRecent {
+	if kind.shard != kv.DefaultTenant {
+		stem += fmt.Sprintf("-shard-%d", uint64(kind.shard))
+	}
+	if stem += fmt.Sprintf("-%d", int64(rev)); kind.keep == follow.KeepRecent {
 		end = ".compacted.db"
 	}
 	for path, number := stem+end, 2; ; number++ {
@@ -145,20 +200,16 @@ func (k *keptFiles) freePath(shard kv.ShardID, rev kv.Revision, keep follow.Keep
 }
 
 // writeSnapshot writes a tenant's keys to a file, for miruvor restore or etcd.
-func writeSnapshot(ctx context.Context, t kv.Tenant, path string) (kv.Revision, error) {
+func writeSnapshot(
+	ctx context.Context, t kv.Tenant, owner *auth.TenantSettings, file *os.File,
+) (kv.Revision, error) {
 	tables, err := auth.ReadTables(ctx, t)
 	if err != nil {
 		return 0, err
 	}
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	sum, err := etcdfile.Write(ctx, t, tables, file, etcdfile.Options{Temp: filepath.Dir(path)})
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return 0, errors.Join(err, os.Remove(path))
-	}
-	return sum.Revision, nil
+	options := etcdfile.Options{Temp: filepath.Dir(file.Name()), Owner: owner}
+	sum, err := etcdfile.Write(ctx, t, tables, file, options)
+	return sum.Revision, err
 }
 
 func syncDir(path string) error {

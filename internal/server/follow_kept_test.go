@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +17,7 @@ import (
 func TestKeptFilesAreBounded(t *testing.T) {
 	k, store := &keptFiles{dir: t.TempDir(), node: "n1"}, kvfake.New()
 	save := func(shard kv.ShardID, keep follow.Keep) error {
-		_, err := k.save(t.Context(), store, shard, keep)
+		_, err := k.save(t.Context(), store, keptKind{shard: shard, keep: keep})
 		return err
 	}
 	for range keptAlwaysMax {
@@ -37,5 +39,29 @@ func TestKeptFilesAreBounded(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(k.dir, "before-start-over-1.db")); err != nil {
 		t.Error(err)
+	}
+}
+
+// busyTenant runs a function while it is saved.
+type busyTenant struct {
+	kv.Tenant
+	meanwhile func() error
+}
+
+func (b busyTenant) Record(context.Context, kv.RecordName, uint64) (kv.Record, error) {
+	return kv.Record{}, b.meanwhile()
+}
+
+func TestTenantsAreSavedAtOnce(t *testing.T) {
+	dir := t.TempDir()
+	crashed := os.WriteFile(filepath.Join(dir, "before-start-over7.part"), nil, 0o600)
+	k := newKeptFiles(dir, "n1")
+	_, failed := k.save(t.Context(), busyTenant{kvfake.New(), func() error {
+		_, err := k.save(t.Context(), kvfake.New(), keptKind{shard: kv.FirstTenant})
+		return err
+	}}, keptKind{})
+	files, err := os.ReadDir(dir)
+	if err = errors.Join(crashed, failed, err); err != nil || len(files) != 2 {
+		t.Errorf("it has %v: %v", files, err)
 	}
 }
