@@ -29,7 +29,7 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	switch {
 	case err != nil:
 		return err
-	case head.Revision == kv.FirstRevision:
+	case head.Revision == kv.FirstRevision && !s.link.hasHadTenants(ctx):
 		return fmt.Errorf("the source is empty, as if it had lost its data, so this %s keeps its "+
 			"own; restore the source, or run %s --force", s.noun(), s.promoteCommand())
 	}
@@ -38,6 +38,17 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	}
 	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why)
 	return s.copy(ctx, head, cause)
+}
+
+// hasHadTenants reports whether the source's cluster has had tenants. Then it has not come up
+// empty, even if the one that is followed was never written.
+func (l link) hasHadTenants(ctx context.Context) bool {
+	host, ok := l.Source.(HostSource)
+	if !ok || l.store.cfg.Host == nil {
+		return l.record.Tied
+	}
+	c, err := host.Catalog(ctx, Poll{})
+	return err == nil && c.Contents != nil && c.LastID > 0
 }
 
 // copy replaces everything here by a snapshot of the source. cause is nil unless there are keys to
@@ -84,6 +95,9 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	}
 	if err == nil {
 		s.verified, s.inDoubt, s.unconfirmed = verifiedKeys{all: true}, false, false
+		if s.sharesUsers(s.link.record) {
+			s.link.notePasswords(&snap.Summary)
+		}
 		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
 			"took", s.since(began))
 	}
@@ -221,17 +235,28 @@ func (s *session) restoreUsers(ctx context.Context, tables *auth.Tables) error {
 	if !s.sharesUsers(s.link.record) {
 		return nil
 	}
+	began := s.cfg.Runtime.Now()
 	own, err := s.readUsers(ctx)
 	if err == nil {
 		err = s.link.mirrorCatalog(ctx, own)
 	}
-	if errors.Is(err, errNoCatalog) {
-		if err = nil; !s.hasTenants() { // a snapshot lacks their users
+	switch {
+	case !errors.Is(err, errNoCatalog):
+	case s.hasTenants(): // a snapshot lacks their users
+		return nil
+	default:
+		if _, err = s.link.admitUsers(ctx, own, tables); err == nil {
 			err = own.replace(ctx, tables)
 		}
 	}
-	if err == nil && tables.Enabled {
+	if errors.Is(err, errSourceOpen) { // the keys follow all the same, and mirrorUsers reports it
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if s.keepContact(began); tables.Enabled {
 		s.cfg.Runtime.Sleep(ctx, auth.ViewTTL)
 	}
-	return err
+	return nil
 }

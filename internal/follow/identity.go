@@ -12,9 +12,7 @@ import (
 type Guard interface {
 	// Identity does not block.
 	Identity() Identity
-	// Sample returns a revision that the source has reached, and its first key at that revision,
-	// without the value. Either may be missing.
-	Sample(ctx context.Context) (kv.RangeResponse, error)
+	Sample(ctx context.Context) (Sample, error)
 	// Report gets a sentence about each stray. It does not block.
 	Report(strays []string)
 }
@@ -41,8 +39,8 @@ type Unrecorded struct {
 func (u Unrecorded) Identity() Identity { return Identity{u.Follower, u.Cluster} }
 
 // Sample implements Guard.
-func (u Unrecorded) Sample(context.Context) (kv.RangeResponse, error) {
-	return kv.RangeResponse{Revision: u.Revision}, nil
+func (u Unrecorded) Sample(context.Context) (Sample, error) {
+	return Sample{Revision: u.Revision}, nil
 }
 
 // Report implements Guard.
@@ -62,19 +60,19 @@ func (g recorded) Identity() Identity {
 	return Identity{Follower: g.store.Standing().Cluster} // see checkSource
 }
 
-func (g recorded) Sample(ctx context.Context) (kv.RangeResponse, error) {
+func (g recorded) Sample(ctx context.Context) (Sample, error) {
 	s := g.store
 	if !s.known.Load().forwards() {
-		return kv.RangeResponse{}, nil
+		return Sample{}, nil
 	}
 	own, err := s.Node.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
 	if err != nil {
-		return own, err
+		return Sample(own), err
 	}
 	if r, err := s.read(ctx); err != nil || !r.forwards() { // the revision may be its own
-		return kv.RangeResponse{}, err
+		return Sample{}, err
 	}
-	return own, nil
+	return Sample(own), nil
 }
 
 func (g recorded) Report(strays []string) {

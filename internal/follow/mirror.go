@@ -130,38 +130,23 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 	if err != nil {
 		return err
 	}
-	users := own.Adopt(&c.Users)
-	if l.record.forwards() && (!d.IsEmpty() || !users.Same(&own.Tables)) {
-		if err := l.checkUnbroken(ctx); err != nil {
-			return err
-		}
-	}
-	if users.Revision < own.Revision || c.LastID == 0 { // a tenant's users go without a revision
-		if err := l.saveLostUsers(ctx, own, &users); err != nil {
+	users, history := own.Adopt(&c.Users), interrupted
+	if !d.IsEmpty() || !users.Same(&own.Tables) {
+		if history, err = l.admitUsers(ctx, own, &users); err != nil {
 			return err
 		}
 	}
 	// Rights are revoked even if a tenant fails. Its users have none until it is here.
-	return cmp.Or(l.changeTenants(ctx, d), s.openTenants(ctx), own.store(ctx, &users))
+	return cmp.Or(l.changeTenants(ctx, d, history), s.openTenants(ctx), own.store(ctx, &users))
 }
 
-func (l link) changeTenants(ctx context.Context, d *tenancy.Difference) (err error) {
-	s, unsaved, began := l.store, d.Missing, l.store.cfg.Runtime.Now()
-	defer func() {
-		if err == nil {
-			s.progress.update(func() { s.progress.listedAt = began })
-		}
-	}()
+func (l link) changeTenants(ctx context.Context, d *tenancy.Difference, history continuity) error {
+	s, unsaved := l.store, d.Missing
 	if d.IsEmpty() {
 		return nil
 	}
-	if len(d.Deleted) > 0 {
-		switch err := l.checkContinued(ctx); {
-		case errors.Is(err, kv.ErrCompacted), err == nil && !s.hasKeptContact():
-			unsaved = slices.Concat(unsaved, d.Deleted)
-		case err != nil:
-			return err
-		}
+	if history != unbroken { // the source may have gone back, and deleted others with these IDs
+		unsaved = slices.Concat(unsaved, d.Deleted)
 	}
 	for _, shard := range unsaved {
 		if err := s.saveTenant(ctx, shard); err != nil {
@@ -179,23 +164,6 @@ func (l link) changeTenants(ctx context.Context, d *tenancy.Difference) (err err
 		return fmt.Errorf("mirror the source's tenants: %w", err)
 	}
 	return nil
-}
-
-// hasKeptContact reports whether the source has answered ever since this node last mirrored its
-// tenants. Otherwise it may have gone back in time, and deleted another tenant with the same ID.
-func (s *Store) hasKeptContact() (kept bool) {
-	p := &s.progress
-	p.update(func() { kept = p.listedAt.After(p.unreachedAt) && s.since(p.listedAt) < lagMax })
-	return kept
-}
-
-// checkContinued returns kv.ErrCompacted if the source may have been restored with its old ID.
-func (l link) checkContinued(ctx context.Context) error {
-	position, err := l.store.await(ctx, 0)
-	if err == nil {
-		_, err = l.head(ctx, position)
-	}
-	return err
 }
 
 // saveTenant stops a tenant's writes, and saves its keys unless it has no whole copy.

@@ -202,7 +202,7 @@ func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
 func (s *Store) checkSourceGone(ctx context.Context, r *record) (kv.SourceFence, error) {
 	l, err := s.linkFor(ctx, r)
 	if err == nil {
-		err = l.checkUnbroken(ctx)
+		_, err = l.continuity(ctx)
 	}
 	if err == nil {
 		_, err = l.catchUp(ctx, 0)

@@ -50,18 +50,6 @@ func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err 
 	return nil
 }
 
-// checkRepeated compares an event with the version from a snapshot or an earlier session.
-func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
-	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(e.KV.Key)})
-	if err == nil && (e.Deleted != (len(own.KVs) == 0) || !e.Deleted && !same(own.KVs[0], e.KV)) {
-		if own.Revision != s.position {
-			return errSuperseded
-		}
-		return diverged("its revision %d is another one", int64(e.KV.ModRevision))
-	}
-	return err
-}
-
 // addRevision adds all events of one revision, and replays the batch when it is full.
 func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
 	rev, writes := events[0].KV.ModRevision, writesOf(events)

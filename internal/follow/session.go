@@ -31,13 +31,6 @@ type session struct {
 	anywhere bool
 }
 
-// errDiverged means that the source has another history than this cluster.
-var errDiverged = errors.New("the source was restored or replaced")
-
-func diverged(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", errDiverged, fmt.Sprintf(format, args...))
-}
-
 // runSession returns nil when the cluster is promoted, or has called a promotion off.
 func (d *driver) runSession(ctx context.Context, r *record) error {
 	if err := d.awaitRetry(ctx, r); err != nil {
@@ -94,6 +87,7 @@ func (s *session) closeWatch() {
 	if s.watch != nil {
 		s.watch.Close()
 		s.watch = nil
+		s.loseContact()
 	}
 }
 
@@ -150,31 +144,8 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 	if err != nil {
 		return err
 	}
+	s.carryPasswords(ctx, r.Session)
 	s.link.record, s.position = r, position
-	return nil
-}
-
-// compareKeys compares the number of keys at the position, and all of them or the first ones.
-func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
-	var found Comparison
-	for start, more := []byte(nil), true; more && err == nil; more = all && start != nil {
-		if start, err = found.addPage(ctx, s.link, start, s.position); found.Different > 0 {
-			return diverged("its keys differ at revision %d", int64(s.position))
-		}
-	}
-	return err
-}
-
-// proveContinued compares all keys if the watch passes the position without repeating it. A source
-// that has lost its last writes skips their revisions.
-func (s *session) proveContinued(ctx context.Context, resp *kv.WatchResponse) error {
-	switch {
-	case len(resp.Events) > 0 && resp.Events[0].KV.ModRevision <= s.position:
-		s.unconfirmed = false
-	case s.unconfirmed && resp.Revision > s.position:
-		s.unconfirmed = false
-		return s.compareKeys(ctx, true)
-	}
 	return nil
 }
 
@@ -306,7 +277,7 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 			}
 			break
 		}
-		if err := cmp.Or(s.proveContinued(ctx, &resp), checkSizes(resp.Events)); err != nil {
+		if err := cmp.Or(s.checkResponse(ctx, &resp), checkSizes(resp.Events)); err != nil {
 			return err
 		}
 		if err := s.awaitClaims(ctx, resp.Events); err != nil {

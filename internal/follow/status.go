@@ -39,9 +39,7 @@ type progress struct {
 	// currentAt is the last time from which the cluster has all of the source. behindAt is the
 	// first after that at which the source was asked, zero if it was not.
 	currentAt, behindAt time.Time
-	// listedAt is when the source's tenants were last mirrored, and unreachedAt when a task last
-	// got no answer.
-	listedAt, unreachedAt time.Time
+	contact             contact
 	// generation, seesSource, denied and renewed are for Facts.
 	generation uint64
 	seesSource bool
@@ -80,13 +78,13 @@ func (s *Store) report(t task, err error) {
 		if err != nil {
 			p.problems[t], due = err.Error(), now.Sub(p.loggedAt[t]) > promotionMax
 		}
-		if errors.Is(err, kv.ErrNoLeader) {
-			p.unreachedAt = now
-		}
 		if due {
 			p.loggedAt[t] = now
 		}
 	})
+	if errors.Is(err, kv.ErrNoLeader) {
+		s.loseContact()
+	}
 	if due {
 		s.cfg.Log.Warn("following is interrupted", "error", err)
 	}

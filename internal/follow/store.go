@@ -36,6 +36,8 @@ type Store struct {
 	sourceID atomic.Uint64
 	// usersListedIn is the last session in which this node has listed the source's users.
 	usersListedIn atomic.Uint64
+	// passwords is nil until this node has mirrored those of a snapshot.
+	passwords atomic.Pointer[passwordsRead]
 
 	// catalog is the source's last, which has no contents if the source tells none. mirroredAt is
 	// the last time at which this cluster had the same tenants.

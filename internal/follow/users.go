@@ -66,7 +66,8 @@ func (l link) copyUsers(ctx context.Context, check usersCheck) error {
 		return err
 	}
 	known := &own.Tables
-	if check.relist {
+	inDoubt := check.passwords && len(own.Users) > 0 && l.doubtsPasswords()
+	if check.relist || inDoubt {
 		known = unknownUsers
 	}
 	listed, err := l.Users(ctx, known)
@@ -74,62 +75,53 @@ func (l link) copyUsers(ctx context.Context, check usersCheck) error {
 		return err
 	}
 	next := listed.WithPasswordsOf(&own.Tables)
-	if next.Equal(&own.Tables) && (listed.Revision == own.Revision ||
+	if !inDoubt && next.Equal(&own.Tables) && (listed.Revision == own.Revision ||
 		listed.Revision == 0 && (!check.passwords || len(next.Users) == 0)) {
 		return nil
 	}
-	return l.takeListed(ctx, own, &next)
-}
-
-// takeListed stores the source's list of users, and then gets the passwords that may have changed.
-func (l link) takeListed(ctx context.Context, own *ownUsers, next *auth.Tables) (err error) {
-	if err = l.checkUnbroken(ctx); err == nil { // a restored source's come after these are saved
-		err = l.checkContinued(ctx)
-	}
-	if err == nil {
-		err = l.saveLostUsers(ctx, own, next)
-	}
-	if err != nil {
+	if whole, err := l.takeListed(ctx, own, &next); err != nil || whole && !inDoubt {
 		return err
 	}
-	lost := own.areLostIn(next)
-	whole := len(next.Users) == 0 || !lost && keepsPasswords(&own.Tables, next)
+	return l.takePasswords(ctx, own)
+}
+
+// takeListed stores the source's list of users. It reports whether they have their passwords.
+func (l link) takeListed(
+	ctx context.Context, own *ownUsers, next *auth.Tables,
+) (whole bool, _ error) {
+	history, err := l.admitUsers(ctx, own, next)
+	if err != nil || history != unbroken && own.areOpenedBy(next) { // the passwords decide that
+		return false, err
+	}
+	undone := own.areUndoneIn(next)
+	whole = len(next.Users) == 0 || !undone && keepsPasswords(&own.Tables, next)
 	switch {
-	case !whole && lost:
+	case !whole && undone:
 		next.Revision--
 	case !whole || next.Revision == 0:
 		next.Revision = own.Revision
 	}
-	if err := own.replace(ctx, next); err != nil || whole {
-		return err
-	}
+	return whole, own.replace(ctx, next)
+}
+
+// takePasswords stores the users of a snapshot.
+func (l link) takePasswords(ctx context.Context, own *ownUsers) error {
 	file, err := l.Snapshot(ctx, func(_, _ int64) {})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = file.Close() }()
 	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{})
-	if err = l.confirm(ctx, err); err != nil {
-		return err
+	if err = l.confirm(ctx, err); err == nil {
+		_, err = l.admitUsers(ctx, own, &sum.Tables)
 	}
-	if err := l.saveLostUsers(ctx, own, &sum.Tables); err != nil {
-		return err
+	if err == nil {
+		err = own.replace(ctx, &sum.Tables)
 	}
-	return own.replace(ctx, &sum.Tables)
-}
-
-// checkUnbroken returns nil if the cluster still follows, and the source has not fallen behind it.
-// An empty etcd in the source's place must not turn off authentication for the keys here.
-func (l link) checkUnbroken(ctx context.Context) error {
-	position, err := l.store.await(ctx, 0)
-	if err != nil {
-		return err
+	if err == nil {
+		l.notePasswords(&sum)
 	}
-	head, err := l.head(ctx, 0)
-	if err == nil && head < position {
-		err = errDiverged
-	}
-	return l.confirm(ctx, err)
+	return err
 }
 
 // passwordsShare is pollShare for the snapshots that look for new passwords.
@@ -151,11 +143,13 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 			continue
 		}
 		l, err := s.linkFor(ctx, r)
+		passwords := began.After(passwordsAt.Add(stallMax)) ||
+			began.After(passwordsAt) && l.doubtsPasswords()
 		if err == nil {
-			err = l.syncUsers(ctx, began.After(passwordsAt))
+			err = l.syncUsers(ctx, passwords)
 		}
-		if err == nil && began.After(passwordsAt) {
-			passwordsAt = began.Add(stallMax + passwordsShare*s.since(began))
+		if err == nil && passwords {
+			passwordsAt = began.Add(passwordsShare * s.since(began))
 		}
 		if !errors.Is(err, kv.ErrConflict) && !errors.Is(err, kv.ErrFenced) && ctx.Err() == nil {
 			s.report(taskUsers, err)

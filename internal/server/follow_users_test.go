@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
@@ -53,5 +54,72 @@ func TestSourceLosesOnlyUsers(t *testing.T) {
 			saved := must(etcdfile.Read("saved", bytes.NewReader(file), etcdfile.Sink{}))
 			must(saved.Tables.User("eve"))
 		})
+	}
+}
+
+// copyDir restarts the cluster, and returns a copy of its directory.
+func (c *cluster) copyDir() string {
+	dir := c.t.TempDir()
+	c.stop()
+	must(0, os.CopyFS(dir, os.DirFS(c.config.Dir)))
+	c.start()
+	return dir
+}
+
+func (c *cluster) restartIn(dir string) {
+	c.stop()
+	c.config.Dir = dir
+	c.start()
+}
+
+func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
+	for name, lost := range map[string][]string{"same keys": nil, "start-over": {"y"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, a := t.Context(), tenantHost{cluster: newCluster(t, "a").start()}
+			a.put("x")
+			a.addRoot("root")
+			earlier := a.copyDir()
+			a.put(lost...)
+			must(0, a.SetAuth(ctx, true))
+			b := a.standBy(newCluster(t, "b"))
+			a.restartIn(earlier)
+			b.awaitObstacle("authentication is off at the source")
+			b.awaitKeys("root", "", 1)
+			if resp, err := b.Range(ctx, kv.RangeRequest{}); err == nil {
+				t.Errorf("anybody reads %v", resp.KVs)
+			}
+			if lost == nil { // the status names both remedies
+				must(0, b.root.SetAuth(ctx, false))
+			} else {
+				must(0, a.SetAuth(ctx, true))
+			}
+			b.awaitPromotable()
+		})
+	}
+}
+
+func TestSourceIsRestoredBeforeItsFirstWrites(t *testing.T) {
+	t.Parallel()
+	a := newTenantHost(t, "a")
+	a.create("shop", kvjson.TenantChange{QuotaBytes: new(int64(5e6))})
+	earlier := a.copyDir()
+	a.as("shop", "").put("lost")
+	a.as("root", "").put("lost")
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitKeys("shop", "", 1)
+	a.restartIn(earlier)
+	b.awaitStartOver("restored")
+	b.awaitPromotable()
+	b.awaitKeys("shop", "", 0)
+	paths := must(filepath.Glob(filepath.Join(b.config.Dir, "before-start-over-shop-*.db")))
+	if len(paths) == 0 {
+		t.Fatal("no file has the tenant's name")
+	}
+	file := bytes.NewReader(must(os.ReadFile(paths[0])))
+	saved := must(etcdfile.Read("saved", file, etcdfile.Sink{}))
+	if o := saved.Owner; o == nil || o.Name != "shop" || o.QuotaBytes != 5e6 ||
+		saved.Versions != 1 || len(saved.Tables.Users) > 0 {
+		t.Errorf("it has saved %+v for %+v", saved, o)
 	}
 }

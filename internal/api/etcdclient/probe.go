@@ -3,7 +3,6 @@ package etcdclient
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -29,7 +28,7 @@ type probe struct {
 }
 
 // identify sets the channel's probe, by reads only.
-func (ch *channel) identify(ctx context.Context, want follow.Identity, own *kv.RangeResponse) {
+func (ch *channel) identify(ctx context.Context, want follow.Identity, own *follow.Sample) {
 	if ch.err = ch.findLoop(ctx, want.Follower); ch.err != nil || ch.loop != "" {
 		return // a read of keys would come back to this client
 	}
@@ -38,7 +37,11 @@ func (ch *channel) identify(ctx context.Context, want follow.Identity, own *kv.R
 		ch.err = ch.readMembers(ctx)
 	}
 	if ch.err == nil && ch.Cluster == want.Source {
-		ch.err = ch.compareHistory(ctx, own)
+		read := func(req kv.RangeRequest) (kv.RangeResponse, error) {
+			resp, err := ch.read(ctx, rangeRequest(&req))
+			return *rangeResponse(&req, resp), err
+		}
+		ch.conflict, ch.err = own.Conflict(ch.Revision, read)
 	}
 }
 
@@ -76,28 +79,6 @@ func (ch *channel) readMembers(ctx context.Context) error {
 	}
 	if ch.proxied || !slices.Contains(ch.members, ch.node) {
 		ch.members = nil
-	}
-	return nil
-}
-
-// compareHistory compares the endpoint with follow.Guard.Sample.
-func (ch *channel) compareHistory(ctx context.Context, own *kv.RangeResponse) error {
-	if ch.Revision < own.Revision {
-		ch.conflict = fmt.Sprintf("is at revision %d, behind the follower", int64(ch.Revision))
-		return nil
-	}
-	if len(own.KVs) == 0 {
-		return nil
-	}
-	first := own.KVs[0]
-	resp, err := ch.read(ctx,
-		&pb.RangeRequest{Key: first.Key, Revision: int64(own.Revision), KeysOnly: true})
-	switch {
-	case errors.Is(err, kv.ErrCompacted):
-	case err != nil:
-		return err
-	case len(resp.Kvs) == 0 || resp.Kvs[0].ModRevision != int64(first.ModRevision):
-		ch.conflict = "has the source's cluster ID, but other keys"
 	}
 	return nil
 }

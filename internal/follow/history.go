@@ -1,0 +1,154 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// This file decides whether the source continues the follower's history. A restore or a
+// replacement ends the connections, so there is doubt only after a loss of contact.
+//
+//	before                     the evidence is                  in
+//	a connection is used       the revision and the first key   Sample.Conflict
+//	a session replays          the keys and the last change     compareKeys, checkResponse
+//	users or tenants change    the revision and the contact     link.continuity
+
+// errDiverged means that the source has another history than this cluster.
+var errDiverged = errors.New("the source was restored or replaced")
+
+func diverged(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errDiverged, fmt.Sprintf(format, args...))
+}
+
+// Sample is a revision that the source has reached, and its first key at that revision, without
+// the value. Either may be missing.
+type Sample kv.RangeResponse
+
+// Conflict says why an endpoint at the revision head has another history, or returns "".
+func (own *Sample) Conflict(
+	head kv.Revision, read func(kv.RangeRequest) (kv.RangeResponse, error),
+) (string, error) {
+	if head < own.Revision {
+		return fmt.Sprintf("is at revision %d, behind the follower", int64(head)), nil
+	}
+	if len(own.KVs) == 0 {
+		return "", nil
+	}
+	first := own.KVs[0]
+	theirs, err := read(kv.RangeRequest{
+		Range: kv.PointRange(first.Key), Revision: own.Revision, KeysOnly: true,
+	})
+	switch {
+	case errors.Is(err, kv.ErrCompacted):
+	case err != nil:
+		return "", err
+	case len(theirs.KVs) == 0 || theirs.KVs[0].ModRevision != first.ModRevision:
+		return "has the source's cluster ID, but other keys", nil
+	}
+	return "", nil
+}
+
+// compareKeys compares the number of keys at the position, and all of them or the first ones.
+func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
+	var found Comparison
+	for start, more := []byte(nil), true; more && err == nil; more = all && start != nil {
+		if start, err = found.addPage(ctx, s.link, start, s.position); found.Different > 0 {
+			return diverged("its keys differ at revision %d", int64(s.position))
+		}
+	}
+	return err
+}
+
+// checkResponse compares all keys if the watch passes the position without repeating it. A source
+// that has lost its last writes skips their revisions.
+func (s *session) checkResponse(ctx context.Context, resp *kv.WatchResponse) error {
+	switch {
+	case len(resp.Events) > 0 && resp.Events[0].KV.ModRevision <= s.position:
+		s.unconfirmed = false
+	case s.unconfirmed && resp.Revision > s.position:
+		s.unconfirmed = false
+		return s.compareKeys(ctx, true)
+	}
+	return nil
+}
+
+// checkRepeated compares an event with the version from a snapshot or an earlier session.
+func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
+	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(e.KV.Key)})
+	if err == nil && (e.Deleted != (len(own.KVs) == 0) || !e.Deleted && !same(own.KVs[0], e.KV)) {
+		if own.Revision != s.position {
+			return errSuperseded
+		}
+		return diverged("its revision %d is another one", int64(e.KV.ModRevision))
+	}
+	return err
+}
+
+// continuity is how far the source is known to continue the follower's history.
+type continuity int
+
+const (
+	// compactedPast may be a restore with a raised revision. The session starts over.
+	compactedPast continuity = iota
+	// interrupted means that it has the follower's revision. A restore may still have undone what
+	// takes no revision.
+	interrupted
+	// unbroken means that it has answered ever since its users and tenants were last mirrored.
+	unbroken
+)
+
+// continuity returns errDiverged if the source is behind the follower, and kv.ErrFenced if that no
+// longer follows under the link's record.
+func (l link) continuity(ctx context.Context) (continuity, error) {
+	s, found := l.store, interrupted
+	if l.record.state() == kv.Copying {
+		return found, nil
+	}
+	position, err := s.await(ctx, 0)
+	if err != nil {
+		return found, err
+	}
+	head, err := l.head(ctx, position)
+	switch {
+	case errors.Is(err, kv.ErrCompacted):
+		found, err = compactedPast, nil
+	case err != nil || head < position:
+		err = cmp.Or(err, errDiverged)
+	default:
+		s.progress.update(func() {
+			if s.since(s.progress.contact.keptAt) < contactMax {
+				found = unbroken
+			}
+		})
+	}
+	return found, l.confirm(ctx, err)
+}
+
+// contact is this node's contact with the source.
+type contact struct {
+	// keptAt is when the users and tenants were last mirrored, and zero if it was lost since.
+	keptAt, lostAt time.Time
+}
+
+// contactMax is more than the longest pause between two polls of the users.
+const contactMax = 2 * stallMax
+
+// keepContact notes that the users and tenants are the source's, as of began or later.
+func (s *Store) keepContact(began time.Time) {
+	c, now := &s.progress.contact, s.cfg.Runtime.Now()
+	s.progress.update(func() {
+		if began.After(c.lostAt) {
+			c.keptAt = now
+		}
+	})
+}
+
+func (s *Store) loseContact() {
+	lost := contact{lostAt: s.cfg.Runtime.Now()}
+	s.progress.update(func() { s.progress.contact = lost })
+}
