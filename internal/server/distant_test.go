@@ -2,7 +2,9 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"sync/atomic"
@@ -26,7 +28,7 @@ const (
 // distant is three servers in a synctest bubble, a roundTrip apart. The first one leads.
 type distant struct {
 	conns []*grpc.ClientConn
-	peers map[string]*bufconn.Listener
+	peers map[string]*peerListener
 	// cut drops all that the servers send to each other.
 	cut atomic.Bool
 	// farther is added to the round trip.
@@ -37,12 +39,12 @@ type distant struct {
 func advance(d time.Duration) { <-time.After(d) }
 
 func startDistant(t *testing.T, readMode string, shards int) *distant {
-	d := &distant{peers: map[string]*bufconn.Listener{}}
+	d := &distant{peers: map[string]*peerListener{}}
 	c := config.Default()
 	c.Durability, c.BcryptCost, c.ReadMode, c.InitialShards = "memory", 4, readMode, shards
 	for _, n := range []string{"1", "2", "3"} {
 		m := node.Member{Name: "n" + n, Peer: "127.0.0.1:" + n}
-		c.InitialCluster, d.peers[m.Peer] = append(c.InitialCluster, m), bufconn.Listen(pipeBytes)
+		c.InitialCluster, d.peers[m.Peer] = append(c.InitialCluster, m), newPeerListener()
 	}
 	t.Cleanup(func() { advance(time.Minute) }) // time stops when the test returns
 	var servers []*Server
@@ -103,14 +105,24 @@ func (d *distant) moveApart(far time.Duration) {
 }
 
 func (d *distant) dial(ctx context.Context, address string) (net.Conn, error) {
-	far, err := d.peers[address].DialContext(ctx)
-	if err != nil {
-		return nil, err
+	request, requested := d.link()
+	respond, responded := d.link()
+	here, there := duplex{responded, request}, duplex{requested, respond}
+	select {
+	case d.peers[address].incoming <- there:
+		return here, nil
+	case <-d.peers[address].closed:
+	case <-ctx.Done():
 	}
-	here, near := net.Pipe()
-	go d.carry(near, far)
-	go d.carry(far, near)
-	return here, nil
+	return nil, errors.Join(cmp.Or(ctx.Err(), net.ErrClosed), here.Close(), there.Close())
+}
+
+// link returns the ends of one direction of a connection.
+func (d *distant) link() (in, out net.Conn) {
+	in, from := net.Pipe()
+	to, out := net.Pipe()
+	go d.carry(from, to)
+	return in, out
 }
 
 // carry copies one direction of a connection, with a delay.

@@ -62,8 +62,6 @@ func testCutOff(t *testing.T, shards int) {
 	}
 	wantEvent(before)
 	d.cut.Store(false)
-	// A handshake that the cut has dropped fails after 3 s. A relay then stands in for 2 s, and its
-	// end leaves the outcome of a write in flight unknown.
-	advance(10 * time.Second)
+	advance(5 * time.Second)
 	wantEvent(put())
 }
