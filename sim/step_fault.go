@@ -184,12 +184,14 @@ func (c *cluster) locked() string {
 // cluster: an election, the time after which the primary is asked, and its answer.
 const orphanedMax = 5 * time.Second
 
-// checkLocks checks that all locks are released in time.
+// checkLocks checks that all locks are released in time. A transaction can lose its coordinator
+// after the faults too: its deadline passes while it asks for the commit.
 func (c *finalChecks) checkLocks() {
-	end := c.root.history.Healed + Time(c.cfg.stretch(orphanedMax))
+	limit := Time(c.cfg.stretch(orphanedMax))
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
-		case c.now < end:
+		case c.now < c.root.history.Healed+limit:
+		case c.now < c.probe.lastFailedCommit()+limit:
 		case !c.ready():
 			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
 		default:
