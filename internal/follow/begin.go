@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,13 +44,15 @@ func (s *Store) isNew(epoch uint64) bool {
 //
 //	it is empty                                    it follows
 //	they lead to its successor                     it fences itself, and follows
+//	they lead to what may be its successor         it fences itself
 //	they lead to a follower, or a fenced cluster   it serves
 //	they are from before its promotion             it serves, and reports a primary or a refusal
 //	they refuse it                                 it waits
 //	they do not answer                             it waits, unless it has just been restored
 //	they lead to another primary                   kv.ErrInvalid
 //
-// It goes on asking until they answer, and while it has something to report.
+// It goes on asking until they answer, while it has something to report, and while they lead to a
+// follower that would not fence it.
 func (s *Store) begin(ctx context.Context) error {
 	for len(s.cfg.Endpoints) > 0 {
 		err := s.applySetting(ctx)
@@ -114,23 +117,27 @@ func (s *Store) applySetting(ctx context.Context) error {
 // askEndpoints applies the setting to a primary that has data.
 func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	stays := r.letsStay(s.cfg.Endpoints)
-	other, failure := s.meet(ctx, Address{Endpoints: s.cfg.Endpoints})
+	other, failure := s.meet(ctx, r, Address{Endpoints: s.cfg.Endpoints})
 	refuses := errors.Is(failure, kv.ErrNotReady)
+	next := *r
 	switch {
 	case failure == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
 		return s.stepDown(ctx, r, other.Fence)
+	case failure == nil && stays && other.maySucceed(r, s.layout().RestoredAt):
+		return s.fenceUnproven(ctx, r, other.Fence)
 	case stays:
 	case other.isFollower(), other.isFenced,
 		failure != nil && !refuses && s.layout().IsJustRestored:
-		next := *r
 		next.Stays = union(r.Stays, s.cfg.Endpoints)
-		if _, err := s.write(ctx, next); err != nil {
-			return err
-		}
 	case failure != nil:
 		return fmt.Errorf("%w: %s", errUnanswered, failure.Error())
 	default:
 		return s.errNotNew()
+	}
+	if next.IDs = s.ownIDs(r); !stays || len(next.IDs) > len(r.IDs) {
+		if _, err := s.write(ctx, next); err != nil {
+			return err
+		}
 	}
 	if !s.setting.ignored.Swap(true) {
 		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
@@ -138,7 +145,7 @@ func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	switch {
 	case refuses:
 		return fmt.Errorf("%w. It refuses to tell: %s", errTwoPrimaries, failure.Error())
-	case failure != nil:
+	case failure != nil, other.isFollower() && !other.follows(s.Standing().Cluster):
 		return errUnanswered
 	case other.State == kv.Primary && !other.isFenced && r.Left != kv.SourceWritable:
 		return fmt.Errorf("%w. It says that it is a primary", errTwoPrimaries)
@@ -161,7 +168,12 @@ func (s situation) settings() (all []string) {
 	return union(all, s.record.Source)
 }
 
-func union(a, b []string) []string {
+// ownIDs returns record.IDs with the present one.
+func (s *Store) ownIDs(r *record) []kv.ClusterID {
+	return union(r.IDs, []kv.ClusterID{s.Standing().Cluster})
+}
+
+func union[T cmp.Ordered](a, b []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 

@@ -16,7 +16,9 @@ type lineage struct {
 	// Source is the cluster that it follows, or from which it was promoted with Fence.
 	Source kv.ClusterID `json:"source,omitempty"`
 	Fence  fenceID      `json:"fence,omitempty"`
-	// RaisedTo is the revision from which it went on, if that promotion was forced.
+	// Last is the last revision that it had from there. RaisedTo is the one from which it went on,
+	// if that promotion was forced.
+	Last     kv.Revision `json:"last,omitempty"`
 	RaisedTo kv.Revision `json:"raised_to,omitempty"`
 }
 
@@ -34,7 +36,7 @@ func (s *Store) tellLineage(ctx context.Context) (kv.RangeResponse, error) {
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	own := lineage{State: r.state(), Source: r.Cluster, Fence: r.Fence}
+	own := lineage{State: r.state(), Source: r.Cluster, Fence: r.Fence, Last: r.Last}
 	if r.Loss != nil || r.Forced {
 		own.RaisedTo = r.Last + ForcedBump
 	}

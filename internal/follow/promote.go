@@ -276,7 +276,7 @@ func (s *session) promote(ctx context.Context) error {
 func (s *Store) promoted(r *record, source kv.SourceFence) record {
 	next := *r
 	next.Mode, next.StartedOver, next.Left = wire.ModePrimary, "", source
-	next.Stays = s.situation(r).settings()
+	next.Stays, next.IDs = s.situation(r).settings(), s.ownIDs(r)
 	return next
 }
 

@@ -66,6 +66,11 @@ type record struct {
 	Left kv.SourceFence `json:"left,omitempty"`
 	// Stays has the endpoints that may stay in the settings of a primary.
 	Stays []string `json:"stays,omitempty"`
+	// IDs are those under which the cluster has been a primary with them. A recovery gives it
+	// another one, and its successor knows only the old one.
+	IDs []kv.ClusterID `json:"ids,omitempty"`
+	// Unproven means that it has fenced itself, since another cluster may take its writes.
+	Unproven bool `json:"unproven,omitempty"`
 }
 
 func (r *record) state() kv.FollowState {

@@ -119,7 +119,7 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 			why += ": " + problem
 		}
 		_, err = d.write(ctx, r.calledOff(why))
-	case len(d.endpoints(r)) == 0:
+	case len(d.endpoints(r)) == 0, r.Unproven:
 	case r.Mode == wire.ModeFenced:
 		err = d.followSuccessor(ctx, r)
 	case r.Mode.Replays():

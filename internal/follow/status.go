@@ -192,6 +192,9 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	if doubt != "" && st.SourceFence == kv.SourceFollows { // that was before the node started
 		st.SourceFence = ""
 	}
+	if r.Unproven {
+		st.Problem = unprovenCluster
+	}
 	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
 	}

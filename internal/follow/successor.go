@@ -18,7 +18,7 @@ type counterpart struct {
 }
 
 // meet asks a cluster how it is related to this one.
-func (s *Store) meet(ctx context.Context, to Address) (c counterpart, _ error) {
+func (s *Store) meet(ctx context.Context, r *record, to Address) (c counterpart, _ error) {
 	source, err := s.cfg.Dial(to)
 	if err != nil {
 		return c, err
@@ -33,7 +33,8 @@ func (s *Store) meet(ctx context.Context, to Address) (c counterpart, _ error) {
 	}
 	alarms, err := source.Alarms(ctx)
 	c.isFenced = slices.ContainsFunc(alarms, func(a kv.Alarm) bool { return fenceOf(a) != 0 })
-	if c.descends = c.Source == s.Standing().Cluster; err == nil && !c.descends && c.RaisedTo > 0 {
+	c.descends = slices.Contains(s.ownIDs(r), c.Source)
+	if err == nil && !c.descends && c.RaisedTo > 0 {
 		c.descends, err = s.sharesVersion(ctx, source)
 		c.descends = c.descends || s.sharesTenant(ctx, source)
 	}
@@ -75,8 +76,38 @@ func (c counterpart) succeeds(r *record, restoredAt kv.Revision, asked bool) boo
 	case slices.Contains(r.Lifted, c.Fence):
 		return asked
 	}
-	return max(r.Last, r.Began, restoredAt) < c.RaisedTo // else it has taken over from c since
+	return c.lead(r, restoredAt) > 0 // else it may have taken over from c since
 }
+
+// lead returns by how many revisions c has become a primary later than this cluster.
+func (c counterpart) lead(r *record, restoredAt kv.Revision) kv.Revision {
+	return max(c.Last, c.RaisedTo) - max(r.Last, r.Began, restoredAt)
+}
+
+// maySucceed reports whether c seems to have taken over, although succeeds has no proof. A backup
+// has no record.IDs, and revisions do not order two promotions without a write between them.
+func (c counterpart) maySucceed(r *record, restoredAt kv.Revision) bool {
+	if c.State != kv.Primary || slices.Contains(r.Lifted, c.Fence) || c.lead(r, restoredAt) < 0 {
+		return false
+	}
+	return c.descends && r.Left == kv.SourceFollows || restoredAt > 0 && max(r.Last, r.Began) == 0
+}
+
+// fenceUnproven stops the writes of a primary. It keeps its keys until the operator decides.
+func (s *Store) fenceUnproven(ctx context.Context, r *record, f fenceID) error {
+	s.cfg.Log.Error("this cluster fences itself", "cause", unprovenCluster)
+	next := r.draining(f)
+	next.Unproven = true
+	r, err := s.write(ctx, next)
+	if err != nil {
+		return err
+	}
+	return s.fenceSelf(ctx, r, f)
+}
+
+const unprovenCluster = "the cluster at --follow was promoted, and seems to have taken over. To " +
+	"follow it, move the data directories of all nodes here aside, and start them again. To " +
+	"take writes here instead, run miruvor alarm disarm"
 
 // stepDown raises a successor's fence here. A session then saves the keys, and follows.
 func (s *Store) stepDown(ctx context.Context, r *record, f fenceID) error {
@@ -93,7 +124,7 @@ func (s *Store) yieldTo(ctx context.Context, to Address) error {
 	case r.Mode == wire.ModeDraining:
 		return s.fenceSelf(ctx, r, r.Fence)
 	}
-	switch other, err := s.meet(ctx, to); {
+	switch other, err := s.meet(ctx, r, to); {
 	case err != nil:
 		return kv.Invalid("can't follow: %v", err)
 	case other.succeeds(r, 0, true):

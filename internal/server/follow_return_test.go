@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -105,17 +106,93 @@ func TestOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
 	a.follows(b.cluster).startAndBlock("serves no client")
 }
 
-func TestRecoveredPrimaryReportsOtherPrimary(t *testing.T) {
-	t.Parallel()
-	b := newCluster(t, "b").start()
-	a := newCluster(t, "a").follows(b).start()
+// switchedPair returns a primary and its standby. Each has the other in its settings.
+func switchedPair(t *testing.T) (a, b *cluster) {
+	b = newCluster(t, "b").start()
+	a = newCluster(t, "a").follows(b).start()
 	a.promote(follow.Request{})
 	b.stop()
 	b.follows(a).start().awaitObstacle("")
 	a.awaitSource(kv.SourceFollows)
+	return a, b
+}
+
+func TestRecoveredPrimaryFollowsWithoutSharedKeys(t *testing.T) {
+	t.Parallel()
+	a, b := switchedPair(t)
 	a.loseTo(b)
 	must(repair.Recover(a.config.Dir))
-	a.start().awaitDoubt("it is a primary")
+	a.returnAsStandbyOf(b)
+}
+
+// missSwitch promotes a standby as planned, and stops c with its directory from before that.
+func (c *cluster) missSwitch(to *cluster) {
+	earlier := c.t.TempDir()
+	c.stop()
+	must(0, os.CopyFS(earlier, os.DirFS(c.config.Dir)))
+	c.start()
+	to.list(0)
+	to.promote(follow.Request{})
+	c.stop()
+	c.config.Dir = earlier
+}
+
+func TestPrimaryThatMissedItsFenceFollows(t *testing.T) {
+	t.Parallel()
+	a, b := switchedPair(t)
+	a.put("between the switches")
+	a.missSwitch(b)
+	a.start().awaitObstacle("")
+	a.requireEqual(b, b.put("new"))
+}
+
+func TestUnorderedPromotionsFence(t *testing.T) {
+	t.Parallel()
+	a, b := switchedPair(t)
+	a.missSwitch(b)
+	a.start().awaitDoubt("seems to have taken over")
+	a.awaitFenced()
+	a.stop()
+	a.start().disarm("")
+	a.stop()
+	a.start().put("still not fenced")
+}
+
+// awaitFenced waits until a write is refused.
+func (c *cluster) awaitFenced() {
+	c.t.Helper()
+	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
+		if _, err := c.tryPut("refused", 0); err != nil || time.Now().After(end) {
+			wantRefusal(c.t, err, kv.ErrFenced, "")
+			return
+		}
+	}
+}
+
+// disarm is etcdctl alarm disarm, as a user or without one.
+func (c *cluster) disarm(user string) {
+	client := must(etcdclient.New(etcdclient.Options{
+		Endpoints: []string{"http://" + c.config.Client}, User: user, Password: hostPassword,
+	}))
+	defer client.Close()
+	for _, a := range must(client.Alarms(c.t.Context())) {
+		must(client.ClearAlarm(c.t.Context(), a))
+	}
+}
+
+func TestRestoredPrimaryFencesItselfLate(t *testing.T) {
+	t.Parallel()
+	a := newTenantHost(t, "a")
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitPromotable()
+	a.stopAndRestore()
+	b.root.promote(follow.Request{Force: true})
+	b.stop()
+	a = b.standBy(a.cluster)
+	a.root.put("while b is down")
+	b.start()
+	a.awaitDoubt("seems to have taken over")
+	a.root.awaitFenced()
 }
 
 func TestForceNamesTenantThatMovesIn(t *testing.T) {

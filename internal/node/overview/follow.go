@@ -43,6 +43,10 @@ func (t *View) diagnoseFollow() {
 	}
 	if f.State == kv.Fenced {
 		t.report("the cluster is fenced: a follower of it was promoted")
+		if f.Problem != "" { // it has --follow already
+			t.report("it does not follow: %s", f.Problem)
+			return
+		}
 		t.advise("Point clients to that cluster. To make this one its standby, start it with " +
 			"--follow.")
 	}
