@@ -155,8 +155,8 @@ groups:
       - alert: MiruvorOldSourceInUse
         expr: |
           max by (job, tenant) (
-            miruvor_follow_source_fence{state="writable"}
-              or miruvor_tenant_follow_source_fence{state="writable"}
+            miruvor_follow_source_fence{state=~"writable|denied"}
+              or miruvor_tenant_follow_source_fence{state=~"writable|denied"}
               or miruvor_follow_source_renewed_leases > 0
               or miruvor_tenant_follow_source_renewed_leases > 0
           )

@@ -129,6 +129,7 @@ tests:
       - {series: 'miruvor_follow_promotable{job="kv"}', values: "1x20 0x20"}
       - {series: 'miruvor_tenant_follow_promotable{job="kv",tenant="a"}', values: "1x20 0x20"}
       - {series: 'miruvor_follow_source_fence{job="new",state="writable"}', values: "_x21 1x20"}
+      - {series: 'miruvor_follow_source_fence{job="shut",state="denied"}', values: "_x21 1x20"}
     alert_rule_test:
       - {eval_time: 20m, alertname: MiruvorStandbyNotPromotable}
       - {eval_time: 20m, alertname: MiruvorOldSourceInUse}
@@ -143,6 +144,10 @@ tests:
         alertname: MiruvorOldSourceInUse
         exp_alerts:
           - exp_labels: {severity: critical, job: new}
+            exp_annotations:
+              summary: "The source of a promoted cluster takes writes or renews leases"
+              runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
+          - exp_labels: {severity: critical, job: shut}
             exp_annotations:
               summary: "The source of a promoted cluster takes writes or renews leases"
               runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse

@@ -79,7 +79,9 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 	case req.Force:
 		result.SourceFence, err = s.checkSourceGone(ctx, r)
 	case r.state() == kv.Following || req.DryRun:
-		err = s.examine(ctx, r, req, &result)
+		if err = s.examine(ctx, r, req, &result); err == nil && !req.DryRun {
+			err = s.awaitVerdict(ctx)
+		}
 	}
 	if err == nil && !req.DryRun && !req.Cancel {
 		joins := r.state() == kv.Promoting

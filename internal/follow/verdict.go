@@ -73,16 +73,22 @@ func (s situation) obstacles() (list []string) {
 	for t := range tasks {
 		addIf(s.problem(t) != "", s.problem(t))
 	}
-	for i := range s.nodes {
-		for _, stray := range s.nodes[i].Strays {
-			addIf(true, "an endpoint is not used: "+stray)
-		}
-	}
+	list = append(list, s.strays()...)
 	loss := s.loss()
 	addIf(len(list) == 0 && loss == nil, "it has not caught up with the source since it started")
 	addIf(len(list) == 0 && loss.Seconds > lagMax.Seconds(),
 		fmt.Sprintf("it is more than %v behind the source", lagMax))
 	return list
+}
+
+// strays returns an obstacle for each endpoint that the fence would not reach.
+func (s situation) strays() (list []string) {
+	for i := range s.nodes {
+		for _, stray := range s.nodes[i].Strays {
+			list = append(list, "an endpoint is not used: "+stray)
+		}
+	}
+	return union(list, nil)
 }
 
 // problem returns the first problem that a node has with one of the tasks, or "".

@@ -180,6 +180,21 @@ func TestVerdictTurnsBad(t *testing.T) {
 	}
 }
 
+func TestStrayStopsPromotion(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	b.stop()
+	b.config.Follow = append(b.config.Follow, b.config.Client)
+	b.start().awaitObstacle("the follower itself")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it waits for a repair
+	defer cancel()
+	if _, err := b.Promote(ctx, follow.Request{}); err == nil {
+		t.Error("it is promoted against its verdict")
+	}
+	a.put("not fenced")
+}
+
 func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t, "a").start()
