@@ -119,6 +119,8 @@ var ErrDenied = kv.Because(kv.ErrNotReady, "the source refuses the credentials")
 type Head struct {
 	Cluster  kv.ClusterID
 	Revision kv.Revision
+	// Term is that of Raft, or 0 if the source does not tell.
+	Term uint64
 	// Replaced means that no endpoint leads to the source of the Guard, and most lead to this one.
 	// Only Head at 0 tells that. All other calls fail meanwhile.
 	Replaced bool

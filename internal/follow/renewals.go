@@ -14,25 +14,36 @@ import (
 const (
 	// leasesSampled bounds the calls that one look at the source's leases costs it.
 	leasesSampled = 2000
-	// renewalsPause is the time between two such looks behind a fence.
+	// renewalsPause is the time between the first two such looks behind a fence. It doubles, up to
+	// leasePause for each lease that is read.
 	renewalsPause = 5 * time.Second
+	leasePause    = 100 * time.Millisecond
 	// renewalsKept bounds the leases of which a node remembers a renewal.
 	renewalsKept = 100_000
 )
 
 // expiries says when leases end at the source. A renewal makes no event, but moves that time.
-type expiries map[kv.LeaseID]expiry
+type expiries struct {
+	of map[kv.LeaseID]expiry
+	// firstTerm and lastTerm are the source's before and after the reads.
+	firstTerm, lastTerm uint64
+}
 
-// expiry is a span of time, since a time to live is rounded, and an answer takes a while.
+// expiry is a span of time, since a time to live is rounded, and an answer takes a while. It is
+// zero for a lease that has ended.
 type expiry struct{ earliest, latest time.Time }
 
 // readExpiries asks for some of the source's leases, but those to skip.
 func (s *Store) readExpiries(
 	ctx context.Context, source Source, skip []kv.LeaseID,
-) (expiries, error) {
+) (found expiries, _ error) {
+	first, err := source.Head(ctx, 0)
+	if err != nil {
+		return found, err
+	}
 	listed, err := source.Leases(ctx)
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 	ids := without(listed.IDs, skip)
 	spans := make([]expiry, min(len(ids), leasesSampled))
@@ -47,11 +58,13 @@ func (s *Store) readExpiries(
 		}
 		return err
 	})
-	found := expiries{}
+	if err != nil {
+		return found, err
+	}
+	last, err := source.Head(ctx, 0)
+	found = expiries{map[kv.LeaseID]expiry{}, first.Term, last.Term}
 	for i, span := range spans {
-		if !span.latest.IsZero() {
-			found[ids[i]] = span
-		}
+		found.of[ids[i]] = span
 	}
 	return found, err
 }
@@ -67,8 +80,11 @@ func without(ids, some []kv.LeaseID) []kv.LeaseID {
 
 // renewedSince returns the leases that end later than before, sorted.
 func (now expiries) renewedSince(before expiries) (ids []kv.LeaseID) {
-	for id, was := range before {
-		if now[id].earliest.After(was.latest) {
+	if now.lastTerm != before.firstTerm { // a new leader gives each lease its full time
+		return nil
+	}
+	for id, was := range before.of {
+		if !was.latest.IsZero() && now.of[id].earliest.After(was.latest) {
 			ids = append(ids, id)
 		}
 	}
@@ -78,8 +94,9 @@ func (now expiries) renewedSince(before expiries) (ids []kv.LeaseID) {
 
 // fencedLeases is what the leader has seen of the leases of a fenced source.
 type fencedLeases struct {
-	at   time.Time
-	last expiries
+	at    time.Time
+	pause time.Duration
+	last  expiries
 	// renewed has those that were renewed behind the fence, and have not ended since.
 	renewed []kv.LeaseID
 }
@@ -88,7 +105,7 @@ type fencedLeases struct {
 // their locks get a second holder. A fenced Miruvor renews none, and lets none expire.
 func (d *driver) renewedBehindFence(ctx context.Context, source Source) int {
 	seen := &d.fencedLeases
-	if d.since(seen.at) < renewalsPause {
+	if d.since(seen.at) < max(seen.pause, renewalsPause) {
 		return len(seen.renewed)
 	}
 	seen.at = d.cfg.Runtime.Now()
@@ -97,9 +114,10 @@ func (d *driver) renewedBehindFence(ctx context.Context, source Source) int {
 	}
 	if now, err := d.readExpiries(ctx, source, nil); err == nil {
 		fresh := now.renewedSince(seen.last)
-		hasEnded := func(id kv.LeaseID) bool { return now[id].latest.IsZero() }
+		hasEnded := func(id kv.LeaseID) bool { return now.of[id].latest.IsZero() }
 		seen.renewed = append(slices.DeleteFunc(without(seen.renewed, fresh), hasEnded), fresh...)
 		seen.last = now
+		seen.pause = min(max(2*seen.pause, renewalsPause), time.Duration(len(now.of))*leasePause)
 	}
 	return len(seen.renewed)
 }

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,11 @@ import (
 type fencedEtcd struct {
 	Source
 	renewedAt [4]time.Time
+	term      uint64
+}
+
+func (e *fencedEtcd) Head(context.Context, kv.Revision) (Head, error) {
+	return Head{Term: e.term}, nil
 }
 
 func (*fencedEtcd) Range(context.Context, kv.RangeRequest) (kv.RangeResponse, error) {
@@ -64,6 +70,55 @@ func TestRenewalBehindFenceCountsUntilTheLeaseEnds(t *testing.T) {
 				t.Errorf("look %d finds %d, want %d", i, got, want)
 			}
 			time.Sleep(renewalsPause)
+		}
+	})
+}
+
+func TestElectionIsNoRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newFencedEtcd()
+		d := driver{Store: s}
+		for i, look := range []struct {
+			term uint64
+			want int
+		}{{1, 0}, {2, 0}, {2, 1}} {
+			e.term, e.renewedAt[1] = look.term, time.Now()
+			if got := d.renewedBehindFence(t.Context(), e); got != look.want {
+				t.Errorf("look %d finds %d, want %d", i, got, look.want)
+			}
+			time.Sleep(renewalsPause)
+		}
+	})
+}
+
+// crowdedEtcd has many leases, and counts their reads.
+type crowdedEtcd struct {
+	fencedEtcd
+	reads atomic.Int64
+}
+
+func (*crowdedEtcd) Leases(context.Context) (list kv.LeaseList, _ error) {
+	for id := range kv.LeaseID(2 * leasesSampled) {
+		list.IDs = append(list.IDs, id)
+	}
+	return list, nil
+}
+
+func (e *crowdedEtcd) LeaseTimeToLive(context.Context, kv.LeaseID, bool) (kv.Lease, error) {
+	e.reads.Add(1)
+	return kv.Lease{}, nil
+}
+
+func TestLooksBehindFenceBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const seconds = 3600
+		e, d := new(crowdedEtcd), driver{Store: New(nil, Config{Runtime: sched.RealTime{}})}
+		for range seconds {
+			d.renewedBehindFence(t.Context(), e)
+			time.Sleep(time.Second)
+		}
+		if rate := e.reads.Load() / seconds; rate < 10 || rate > 15 {
+			t.Errorf("%d reads a second", rate)
 		}
 	})
 }

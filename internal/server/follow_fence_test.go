@@ -139,6 +139,18 @@ func TestFencedWatchesEnd(t *testing.T) {
 	}
 }
 
+func TestOwnWatchIsNoClient(t *testing.T) {
+	t.Parallel()
+	a, b := newCluster(t, "a").start(), newCluster(t, "b")
+	b.config.Follow = []string{a.config.Client, newBalancer(t, a.config.Client).address}
+	defer b.stop() // before the balancer
+	b.start().awaitObstacle("")
+	b.await("no other watch", func(*kv.FollowStatus) bool {
+		found := b.promote(follow.Request{DryRun: true, ObserveSeconds: 0.01}).Clients.Watches
+		return found != nil && *found == 0
+	})
+}
+
 func TestOldAddressLeadsElsewhere(t *testing.T) {
 	t.Parallel()
 	a, other := newCluster(t, "a").start(), newCluster(t, "other")

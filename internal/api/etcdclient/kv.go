@@ -38,7 +38,9 @@ func (c *Client) Head(ctx context.Context, at kv.Revision) (follow.Head, error) 
 	if r, ok := errors.AsType[replaced](err); ok && at == 0 {
 		return r.by, nil
 	}
-	return headOf(resp), err
+	head := headOf(resp)
+	head.Term = resp.GetHeader().GetRaftTerm()
+	return head, err
 }
 
 func headOf(resp *pb.RangeResponse) follow.Head {

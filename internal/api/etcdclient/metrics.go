@@ -21,10 +21,13 @@ func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
 	defer cancel()
 	transport := &http.Transport{TLSClientConfig: c.options.TLS.Clone(), DisableKeepAlives: true}
+	last, counted := c.surveys.latest(), map[uint64]bool{}
 	for i, endpoint := range c.options.Endpoints {
-		if c.surveys.latest().strays[i] != "" {
+		node := last.channels[i].node
+		if last.strays[i] != "" || counted[node] { // a member may have several addresses
 			continue
 		}
+		counted[node] = node != 0
 		if err := addMetrics(ctx, &sum, transport, endpoint); err != nil {
 			return sum, fmt.Errorf("metrics of %s: %w", endpoint, err)
 		}
