@@ -22,7 +22,7 @@ func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
 	}
 	st, err := store.Status(ctx)
 	if limited != nil {
-		hideKeys(limited, st.Borders, &st)
+		redact(limited, st.Borders, &st)
 	}
 	return st, err
 }
@@ -50,14 +50,14 @@ func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 	for i := range answers {
 		statuses[i] = &answers[i].Status
 	}
-	hideKeys(limited, own.Borders, statuses...)
+	redact(limited, own.Borders, statuses...)
 	return answers, err
 }
 
 func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
 	st, err := g.node.Status(ctx)
 	st.Shards = nil
-	hideKeys(&rights{}, nil, &st)
+	redact(&rights{}, nil, &st)
 	return st, err
 }
 
@@ -74,10 +74,10 @@ func (g *Guard) knowsUsers(ctx context.Context) bool {
 	return g.known.Load() != nil
 }
 
-// enterStatus is enter. It also returns the caller's rights, unless these include reading all keys.
+// enterStatus is enter. It also returns the caller's rights, unless these are root's.
 func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *rights, err error) {
 	store, err = g.enter(ctx, target{stale: true}, func(_ *User, r *rights) error {
-		if !r.owner && !r.mayRead(kv.Range{}) {
+		if !r.root {
 			limited = r
 		}
 		return nil
@@ -86,6 +86,18 @@ func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *ri
 }
 
 const hiddenProblem = "the cause may name a key, and is shown to users who may read all"
+
+func (r *rights) readsAll() bool { return r.owner || r.mayRead(kv.Range{}) }
+
+// redact leaves what a user without the role root may see.
+func redact(r *rights, mapped [][]byte, statuses ...*kv.Status) {
+	if !r.readsAll() {
+		hideKeys(r, mapped, statuses...)
+	}
+	for _, st := range statuses {
+		st.Follow, st.Standbys = shownFollow(st.Follow, r.readsAll()), nil
+	}
+}
 
 // hideKeys redacts the keys that r may not read, and other tenants. mapped are the borders in the
 // shard map. It copies the slices that it changes.
@@ -110,24 +122,51 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 			backups.Problem = hiddenProblem
 			st.Backups = &backups
 		}
-		if st.Follow != nil {
-			st.Follow = withoutProblems(*st.Follow)
-		}
 	}
 }
 
-// withoutProblems hides the texts that may name keys or tenants.
-func withoutProblems(f kv.FollowStatus) *kv.FollowStatus {
-	for _, text := range []*string{&f.Problem, &f.CalledOff} {
-		if *text != "" {
-			*text = hiddenProblem
+// ShownFollow returns what the caller may see of the status of their tenant, which may be nil.
+func (k *Keeper) ShownFollow(ctx context.Context, f *kv.FollowStatus) *kv.FollowStatus {
+	if f == nil || k.Open() {
+		return f
+	}
+	var shown *kv.FollowStatus
+	_ = k.check(ctx, true, func(_ *User, r *rights) error { // one who is refused sees nothing
+		if shown = f; !r.root {
+			shown = shownFollow(f, r.readsAll())
+		}
+		return nil
+	})
+	return shown
+}
+
+// shownFollow lists the fields for users without root. Causes may name keys and tenants.
+func shownFollow(f *kv.FollowStatus, withCauses bool) *kv.FollowStatus {
+	if f == nil {
+		return nil
+	}
+	cause := func(text string) string {
+		if withCauses || text == "" {
+			return text
+		}
+		return hiddenProblem
+	}
+	shown := &kv.FollowStatus{
+		State: f.State, Source: f.Source, Revision: f.Revision, SourceRevision: f.SourceRevision,
+		LagSeconds: f.LagSeconds, CopiedBytes: f.CopiedBytes, TotalBytes: f.TotalBytes,
+		SourceFence: f.SourceFence, SourceRenewals: f.SourceRenewals,
+		Problem: cause(f.Problem), CalledOff: cause(f.CalledOff),
+	}
+	if f.StartedOver != "" {
+		shown.StartedOver = "the cause names a file, and is shown to root"
+	}
+	if v := f.Verdict; v != nil {
+		shown.Verdict = &kv.Verdict{Promotable: v.Promotable, Forceable: v.Forceable, Loss: v.Loss}
+		for _, text := range v.Obstacles {
+			shown.Verdict.Obstacles = slices.Compact(append(shown.Verdict.Obstacles, cause(text)))
 		}
 	}
-	if f.Verdict != nil && !f.Verdict.Promotable {
-		f.Verdict = new(*f.Verdict)
-		f.Verdict.Obstacles = []string{hiddenProblem}
-	}
-	return &f
+	return shown
 }
 
 // shownBorders returns what r sees of each border: the key, or a placeholder. Placeholders sort

@@ -26,7 +26,7 @@ func TestHideKeys(t *testing.T) {
 			s.Traffic.Middle = s.Middle
 			st.Shards, start = append(st.Shards, s), end
 		}
-		hideKeys(r, mapped, &st)
+		redact(r, mapped, &st)
 		var got [][]byte
 		for _, s := range st.Shards[1:] {
 			got = append(got, s.Start)
@@ -43,6 +43,22 @@ func TestHideKeys(t *testing.T) {
 		if st.Borders != nil || st.Backups.Problem == backups.Problem ||
 			st.Follow.Problem == backups.Problem {
 			t.Errorf("shown are %q, %q and %q", st.Borders, st.Backups.Problem, st.Follow.Problem)
+		}
+	}
+}
+
+func TestFilesAndAddressesAreForRoot(t *testing.T) {
+	for _, r := range []*rights{{}, {owner: true}} {
+		secret := []string{"secret"}
+		st := kv.Status{Standbys: []kv.Standby{{Address: "secret"}}, Follow: &kv.FollowStatus{
+			Strays: secret, Kept: secret, StartedOver: "secret", Revision: 7,
+			Verdict: &kv.Verdict{Obstacles: []string{"a key's name"}},
+		}}
+		redact(r, nil, &st)
+		shown := fmt.Append(nil, st.Standbys, st.Follow, st.Follow.Verdict)
+		if bytes.Contains(shown, []byte("secret")) || st.Follow.Revision != 7 ||
+			bytes.Contains(shown, []byte("a key's name")) != r.owner {
+			t.Errorf("owner %v sees %s", r.owner, shown)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (a *api) addFollowing(ctx context.Context, tenants []kvjson.Tenant) {
 	statuses := a.followers.FollowStatuses(ctx)
 	for i := range tenants {
 		t := &tenants[i]
-		t.Follow = statuses[t.Shard]
+		t.Follow = a.users.ShownFollow(ctx, statuses[t.Shard])
 		if t.State == kvjson.TenantServing && t.Follow != nil && t.Follow.State != kv.Primary {
 			t.State = string(t.Follow.State)
 		}
