@@ -12,8 +12,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// ForcedBump is how many revisions a forced promotion skips: more than the source can be ahead.
-const ForcedBump kv.Revision = 1_000_000_000
+// ForcedBump is how many revisions a forced promotion skips.
+const ForcedBump = kv.ForcedBump
 
 // Request asks for a promotion.
 type Request struct {

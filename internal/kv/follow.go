@@ -47,6 +47,9 @@ type FollowStatus struct {
 	SourceRenewals int         `json:"source_renewals,omitempty"`
 }
 
+// ForcedBump is how many revisions a forced promotion skips: more than the source can be ahead.
+const ForcedBump Revision = 1_000_000_000
+
 // Verdict says whether a follower could be promoted now, and what that would lose.
 type Verdict struct {
 	// Promotable means that a promotion would lose nothing. Otherwise there are Obstacles.

@@ -75,6 +75,26 @@ func TestHistories(t *testing.T) {
 	}
 }
 
+func TestForcedPromotionIsNoFailure(t *testing.T) {
+	for step, failures := range map[kv.Revision]int64{10: 1, kv.ForcedBump: 0} {
+		to := &folder{t.TempDir(), syncFolder}
+		synctest.Test(t, func(t *testing.T) {
+			c, stop := schedule(t, Plan{To: to, Every: time.Hour, History: true})
+			defer stop()
+			time.Sleep(30 * time.Minute)
+			c.follow.Store(&kv.FollowStatus{State: kv.Primary})
+			at, err := c.BumpRevision(t.Context(), step)
+			if err == nil {
+				_, err = c.Compact(t.Context(), at)
+			}
+			time.Sleep(time.Hour)
+			if n := c.scheduler.Failures(); n != failures || err != nil {
+				t.Errorf("a step of %d: %d failures, %v", step, n, err)
+			}
+		})
+	}
+}
+
 // failingHistories is an archive that can't store the next histories.
 type failingHistories struct {
 	Archive

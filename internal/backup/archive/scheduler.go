@@ -462,12 +462,24 @@ func (s *Scheduler) writeHistory(
 			}
 			return t, err
 		}
-		return s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
+		err = s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
 			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
 				backup.Options{Users: users, Times: times})
 			return err
 		})
+		if errors.Is(err, kv.ErrCompacted) && s.wasForced(ctx, next.Revision-last.Revision) {
+			s.log.Info("the history has a gap at a forced promotion", "after", last.Name)
+			return nil
+		}
+		return err
 	})
+}
+
+// wasForced reports whether a forced promotion, here or of the source, explains a step in the
+// revisions. That compacts on purpose. An old primary's step is shorter by its lost writes.
+func (s *Scheduler) wasForced(ctx context.Context, step kv.Revision) bool {
+	st, err := s.cluster.Status(ctx)
+	return err == nil && st.Follow != nil && step > kv.ForcedBump/2
 }
 
 // retryChanges tries some times to write a history or a journal.

@@ -75,6 +75,14 @@ type cluster struct {
 	other atomic.Pointer[kv.StatusAnswer]
 	// tenantErr, if set, is the error of its only tenant.
 	tenantErr atomic.Pointer[error]
+	follow    atomic.Pointer[kv.FollowStatus]
+}
+
+// Status implements Cluster.
+func (c *cluster) Status(ctx context.Context) (kv.Status, error) {
+	st, err := c.Store.Status(ctx)
+	st.Follow = c.follow.Load()
+	return st, err
 }
 
 // Statuses implements Cluster.
