@@ -43,6 +43,8 @@ type Poll struct {
 	Known string `json:"known,omitempty"`
 	// Standby is set in the regular polls. They get marks.
 	Standby kv.Standby `json:"standby,omitzero"`
+	// Keys asks for nothing but Catalog.Owners.
+	Keys *kv.Range `json:"keys,omitempty"`
 }
 
 // Catalog is all that a cluster has beside the keys and leases of its tenants. It is immutable.
@@ -53,6 +55,8 @@ type Catalog struct {
 	Version  string      `json:"version"`
 	// Marks are those of Host.Marks. A tenant whose mark stays has not changed.
 	Marks map[kv.ShardID]uint64 `json:"marks,omitempty"`
+	// Owners are the tenants that have claimed some of Poll.Keys.
+	Owners []kv.TenantID `json:"owners,omitempty"`
 	// Contents is nil in the answer to a Poll that knows the version.
 	*Contents
 }
@@ -65,6 +69,9 @@ type Contents struct {
 
 // Catalog answers a standby, linearizably. It needs Config.Host.
 func (s *Store) Catalog(ctx context.Context, p Poll) (*Catalog, error) {
+	if p.Keys != nil {
+		return s.tellOwners(ctx, *p.Keys)
+	}
 	head, err := s.Range(ctx, kv.RangeRequest{Range: kv.PointRange([]byte{0}), CountOnly: true})
 	if err != nil {
 		return nil, err

@@ -80,7 +80,7 @@ func (s *Store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 		if req.Hold { // it may outlast a compaction
 			at = 0
 		}
-		head, err := l.catchUp(ctx, at)
+		head, err := l.catchUpFor(ctx, req.Range, at)
 		if err != nil {
 			return resp, err
 		}

@@ -210,3 +210,21 @@ func TestForceNamesTenantThatMovesIn(t *testing.T) {
 		t.Errorf("the doubts are %q", doubts)
 	}
 }
+
+func TestReadsAfterClaimAreNotStale(t *testing.T) {
+	t.Parallel()
+	a := newTenantHost(t, "a")
+	b := a.standBy(newCluster(t, "b"))
+	c := b.standBy(newCluster(t, "c"))
+	for name, standby := range map[string]tenantHost{"near": b, "far": c} {
+		standby.awaitKeys("root", "/none", 0)
+		prefix := "/" + name + "/"
+		must(a.root.CreateTenant(t.Context(), kvjson.TenantRequest{Name: name, Prefix: prefix}))
+		a.root.put(prefix + "new")
+		req := kv.RangeRequest{Range: kv.PrefixRange([]byte(prefix))}
+		if resp, err := standby.root.Range(t.Context(), req); err == nil && len(resp.KVs) == 0 {
+			t.Errorf("the %s standby misses a write", name)
+		}
+		standby.awaitKeys("root", prefix, 1)
+	}
+}
