@@ -20,6 +20,8 @@ type lineage struct {
 	// if that promotion was forced.
 	Last     kv.Revision `json:"last,omitempty"`
 	RaisedTo kv.Revision `json:"raised_to,omitempty"`
+	// Moves is record.Moves for the standbys of a tenant's cluster.
+	Moves bool `json:"moves,omitempty"`
 }
 
 // lineageKey is read to ask for a lineage. A read passes proxies, reaches the caller's tenant, and
@@ -36,7 +38,9 @@ func (s *Store) tellLineage(ctx context.Context) (kv.RangeResponse, error) {
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	own := lineage{State: r.state(), Source: r.Cluster, Fence: r.Fence, Last: r.Last}
+	own := lineage{
+		State: r.state(), Source: r.Cluster, Fence: r.Fence, Last: r.Last, Moves: s.moves(r),
+	}
 	if r.Loss != nil || r.Forced {
 		own.RaisedTo = r.Last + ForcedBump
 	}

@@ -44,6 +44,8 @@ type Result struct {
 	// Tenants counts those with a whole copy. LostTenants names the others.
 	Tenants     int      `json:"tenants,omitempty"`
 	LostTenants []string `json:"lost_tenants,omitempty"`
+	// FencedTenants take no writes after a forced promotion, since they were moving in or out.
+	FencedTenants []string `json:"fenced_tenants,omitempty"`
 	// PauseMillis is how long the fence held writes.
 	PauseMillis int64 `json:"pause_ms,omitempty"`
 	// Loss is set if the promotion is forced.
@@ -119,6 +121,7 @@ func (s *Store) complete(
 	}
 	if result.Loss != nil {
 		result.Loss.RaisedTo = result.Revision + ForcedBump
+		result.FencedTenants = s.fencedTenants(ctx)
 	}
 	if result.SourceFence = cmp.Or(result.SourceFence, r.Left); r.state() == kv.Promoting {
 		result.SourceFence = kv.SourceUnknown
@@ -160,6 +163,8 @@ func (s *Store) checkRequest(r *record, req Request) error {
 	case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
 		return kv.Invalid("the %s has no whole copy of its source yet; see %s", s.noun(),
 			s.statusCommand())
+	case r.Unproven:
+		return kv.Invalid("the %s is fenced: %s", s.noun(), s.status(r).Problem)
 	case r.state() == kv.Fenced:
 		return kv.Invalid("another cluster has taken over from this one; to switch back, %s "+
 			"--follow and that cluster's endpoints, then promote it",
@@ -350,8 +355,11 @@ func (d *driver) force(ctx context.Context, r *record) error {
 	if err = s.flush(ctx); err == nil {
 		err = s.compact(ctx, s.position)
 	}
+	if next = d.promoted(r, kv.SourceUnknown); r.Moves {
+		next = d.fencedForMove(r)
+	}
 	if err == nil {
-		_, _, err = d.set(ctx, d.promoted(r, kv.SourceUnknown))
+		_, _, err = d.set(ctx, next)
 	}
 	return err
 }

@@ -29,6 +29,8 @@ type record struct {
 	// cluster's fence, once the tenant has the last write before that.
 	Tied    bool    `json:"tied,omitempty"`
 	Drained fenceID `json:"drained,omitempty"`
+	// Moves means that the source of a tied tenant follows a third cluster, or is fenced by one.
+	Moves bool `json:"moves,omitempty"`
 	// Full means that a tenant which follows is over its quota.
 	Full bool `json:"full,omitempty"`
 	// Session identifies the session that replays.

@@ -201,14 +201,19 @@ func (s *session) poll(ctx context.Context) error {
 }
 
 // publish tells all nodes whether another follower has fenced the source, and whether a tenant is
-// over its quota.
+// over its quota or moves.
 func (s *session) publish(ctx context.Context, overtaken bool) error {
-	st, err := s.storage(ctx)
-	next, full := *s.link.record, st.Bytes > st.QuotaBytes
-	if err != nil || next.Overtaken == overtaken && next.Full == full && !next.Lifting {
+	moves, err := s.link.sourceMoves(ctx)
+	if err != nil {
 		return err
 	}
-	next.Overtaken, next.Full, next.Lifting = overtaken, full, false
+	st, err := s.storage(ctx)
+	next, full := *s.link.record, st.Bytes > st.QuotaBytes
+	if err != nil || next.Overtaken == overtaken && next.Full == full && next.Moves == moves &&
+		!next.Lifting {
+		return err
+	}
+	next.Overtaken, next.Full, next.Moves, next.Lifting = overtaken, full, moves, false
 	if _, err := s.write(ctx, next); err != nil {
 		return err
 	}

@@ -193,7 +193,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 		st.SourceFence = ""
 	}
 	if r.Unproven {
-		st.Problem = unprovenCluster
+		st.Problem = s.either(unprovenCluster, unprovenTenant)
 	}
 	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())

@@ -31,10 +31,7 @@ func (s situation) verdict() *kv.Verdict {
 	for _, name := range slices.Sorted(maps.Keys(s.tenants)) {
 		t := s.tenants[name]
 		o.Forceable = o.Forceable && t.Forceable
-		switch moves := errSourceMoves.Error(); {
-		case slices.Contains(t.Obstacles, moves): // the errors of a lost source must not hide it
-			o.Obstacles = slices.Insert(o.Obstacles, 0, fmt.Sprintf("tenant %s: %s", name, moves))
-		case len(t.Obstacles) > 0:
+		if len(t.Obstacles) > 0 {
 			o.Obstacles = append(o.Obstacles, fmt.Sprintf("tenant %s: %s", name, t.Obstacles[0]))
 		}
 		if o.Loss == nil || t.Loss == nil {
@@ -65,6 +62,7 @@ func (s situation) obstacles() (list []string) {
 		}
 	}
 	r := s.record
+	addIf(r.Moves, tenantMoves)
 	addIf(!s.hasQuorum(), "no leader reports: a quorum is missing, or is not upgraded yet")
 	addIf(r.Mode == wire.ModeCopying, "the copy of the source is not finished")
 	addIf(r.Differs, "its keys differ from the source's")

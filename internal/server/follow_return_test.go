@@ -195,20 +195,38 @@ func TestRestoredPrimaryFencesItselfLate(t *testing.T) {
 	a.root.awaitFenced()
 }
 
-func TestForceNamesTenantThatMovesIn(t *testing.T) {
+func TestForceFencesTenantsThatMove(t *testing.T) {
 	t.Parallel()
 	a, third := newTenantHost(t, "a"), newTenantHost(t, "third")
-	third.create("shop", kvjson.TenantChange{})
+	third.create("shop", kvjson.TenantChange{}).put("kept")
 	a.create("in", third.asSource("shop"))
+	a.create("out", kvjson.TenantChange{})
+	a.create("stays", kvjson.TenantChange{})
+	third.create("out", a.asSource("out"))
 	a.awaitTenant("in", kv.Following, "")
+	third.awaitTenant("out", kv.Following, "")
 	b := a.standBy(newCluster(t, "b"))
-	b.awaitObstacle("third cluster")
+	b.awaitKeys("out", "", 0)
+	b.awaitKeys("stays", "", 0)
+	must(third.root.PromoteTenant(t.Context(), "out", follow.Request{}))
+	b.awaitObstacle("tenant in: it moves")
+	b.awaitObstacle("tenant out: it moves")
+	b.stop()
 	a.stop()
-	b.awaitTenant("in", kv.Following, a.config.Client)
-	doubts := b.root.promote(follow.Request{Force: true}).Loss.Doubts
-	if !strings.Contains(strings.Join(doubts, ""), "third cluster still takes writes") {
-		t.Errorf("the doubts are %q", doubts)
+	b.start()
+	fenced := b.root.promote(follow.Request{Force: true}).FencedTenants
+	if strings.Join(fenced, " ") != "in out" {
+		t.Errorf("it names %q", fenced)
 	}
+	b.as("stays", "").put("new")
+	for _, name := range fenced {
+		b.awaitTenant(name, kv.Fenced, "alarm disarm")
+		_, err := b.as(name, "").tryPut("forked", 0)
+		wantRefusal(t, err, kv.ErrFenced, "")
+	}
+	b.disarm("in")
+	b.as("in", "").put("new")
+	b.awaitKeys("in", "", 2)
 }
 
 func TestReadsAfterClaimAreNotStale(t *testing.T) {

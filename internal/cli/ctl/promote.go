@@ -129,6 +129,11 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 		say("! tenants that have no whole copy here, and are lost after a promotion: %s. Then "+
 			"restore or delete them", strings.Join(r.LostTenants, ", "))
 	}
+	if len(r.FencedTenants) > 0 {
+		say("! tenants that were moving in or out, and are fenced after the promotion, since a "+
+			"third cluster may take their writes: %s. Then see miruvor tenant show",
+			strings.Join(r.FencedTenants, ", "))
+	}
 	switch {
 	case r.State != kv.Primary:
 		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))
