@@ -140,6 +140,8 @@ test('following and certificates, from an edited answer', async (t) => {
   json.follow.verdict = { promotable: false, obstacles: ['no quorum'], forceable: true }
   await page.getByLabel('Following').getByText('no quorum').waitFor()
   await page.getByLabel('Following').getByText('unknown').waitFor()
+  json.standbys = [{ cluster_id: '255', address: 'b1', state: 'following', lag_seconds: 0.03 }]
+  await page.getByLabel('Standbys').getByText('30 ms').waitFor()
 })
 
 test('nothing scrolls sideways on a phone', async (t) => {

@@ -1,7 +1,8 @@
-// The panel of a cluster that follows another, or has done so.
+// The panels of a cluster that follows another, has done so, or is followed.
 
 import { badge, element, note, notice, toolbar } from '../lib/dom.js'
 import { duration, latency, size } from '../lib/format.js'
+import { table } from '../lib/table.js'
 
 /** @type {Record<string, [import('../lib/dom.js').Tone, string]>} */
 const states = {
@@ -23,6 +24,9 @@ const fences = {
   gone: 'gone',
 }
 
+/** @param {number} seconds */
+const lagText = (seconds) => (seconds < 120 ? latency(seconds * 1000) : duration(seconds))
+
 /** @param {import('./types.js').Follow['verdict']} verdict */
 function forcedLoss(verdict) {
   if (!verdict?.forceable) return ''
@@ -41,7 +45,7 @@ export function following(follow) {
     Source: follow.source?.join(', '),
     Revision: follow.revision,
     'Revision of the source': follow.source_revision,
-    Lag: state === 'following' && (lag < 120 ? latency(lag * 1000) : duration(lag)),
+    Lag: state === 'following' && lagText(lag),
     Copied: state === 'copying' && size(copied) + (total ? ` of ${size(total)}` : ''),
     'Could be promoted now': verdict && (verdict.promotable ? 'yes' : 'no'),
     'Loss if forced': forcedLoss(verdict),
@@ -66,4 +70,15 @@ export function following(follow) {
     follow.started_over && note(`It last started over because: ${follow.started_over}`),
     follow.kept && note(`Earlier keys are in ${follow.kept.join(', ')}.`),
   )
+}
+
+/** @param {import('./types.js').Standby[]} rows */
+export function standbys(rows) {
+  return table('Standbys', rows, [
+    ['Cluster', (s) => BigInt(s.cluster_id).toString(16).padStart(16, '0')],
+    ['Address', (s) => s.address],
+    ['State', (s) => (s.silent ? `silent for ${duration(Math.ceil(s.age_seconds))}` : s.state)],
+    ['Lag', (s) => (s.silent || s.state === 'copying' ? 'unknown' : lagText(s.lag_seconds))],
+    ['Could be promoted', (s) => (s.promotable ? badge('good', 'yes') : badge('bad', 'no'))],
+  ])
 }

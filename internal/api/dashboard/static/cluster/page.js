@@ -4,7 +4,7 @@ import * as api from '../lib/api.js'
 import { element, fill, note, show } from '../lib/dom.js'
 import { poll } from '../lib/poll.js'
 import { certificates } from './certificates.js'
-import { following } from './following.js'
+import { following, standbys } from './following.js'
 import { Graphs } from './graphs.js'
 import { summary, unanswered, verdict } from './health.js'
 import { nodes } from './nodes.js'
@@ -25,7 +25,13 @@ export function clusterPage({ main, parameters, signal }) {
     const { cluster } = last
     const id = BigInt(cluster.cluster_id).toString(16).padStart(16, '0')
     details.hidden = false
-    show(above, summary(cluster), cluster.follow && following(cluster.follow), nodes(cluster))
+    show(
+      above,
+      summary(cluster),
+      cluster.follow && following(cluster.follow),
+      cluster.standbys && standbys(cluster.standbys),
+      nodes(cluster),
+    )
     show(
       below,
       shards(cluster, graphs.visible(), parameters.has('shards')),

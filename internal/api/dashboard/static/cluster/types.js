@@ -14,6 +14,7 @@
  * @property {number} [tenants]
  * @property {Backups} [backups]
  * @property {Follow} [follow]
+ * @property {Standby[]} [standbys]
  */
 
 /**
@@ -80,6 +81,17 @@
  * @property {boolean} [late]
  * @property {boolean} [encrypted]
  * @property {string} [problem]
+ */
+
+/**
+ * @typedef {object} Standby
+ * @property {string} cluster_id
+ * @property {string} address
+ * @property {string} state
+ * @property {number} lag_seconds
+ * @property {boolean} promotable
+ * @property {number} age_seconds
+ * @property {boolean} [silent]
  */
 
 /**
