@@ -51,6 +51,14 @@ func (s *Store) Facts() (f Facts, needed bool) {
 	return f, r != nil && (r.observes() || !r.Mode.TakesWrites() && len(s.endpoints(r)) > 0)
 }
 
+// Awake yields the Store of a cluster, and those of its tenants that are not idle. No other needs
+// facts.
+func (s *Store) Awake(yield func(kv.ShardID, *Store) bool) {
+	if yield(kv.DefaultTenant, s) {
+		s.awake.Range(func(t, _ any) bool { return yield(t.(*Store).tenant.Shard(), t.(*Store)) })
+	}
+}
+
 // Hear replaces the facts of the other nodes by answers that were asked for at a time. It keeps
 // the slice, which may have this node's too.
 func (s *Store) Hear(answers []Facts, askedAt time.Time) {

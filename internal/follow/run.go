@@ -21,6 +21,10 @@ const (
 // Run does the node's part in following until ctx ends, or a tenant is idle. It returns early, with
 // kv.ErrInvalid, if the node is to follow but its cluster can't.
 func (s *Store) Run(ctx context.Context) error {
+	if c := s.cfg.Cluster; c != nil {
+		c.awake.Store(s, nil)
+		defer c.awake.Delete(s)
+	}
 	for _, err := s.read(ctx); err != nil; _, err = s.read(ctx) {
 		if !s.cfg.Runtime.Sleep(ctx, stepPause) {
 			s.clients.stop()

@@ -30,6 +30,8 @@ type Store struct {
 
 	// tenant is nil for a cluster.
 	tenant *tenant
+	// awake has as keys the Stores of a cluster's tenants that are in Run.
+	awake sync.Map
 
 	clients clients
 	// sourceID is the cluster ID in the source's last answer.

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -63,10 +61,10 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 	store := tenants.of(s.node, kv.DefaultTenant).Store
 	s.node.Answer(marksTopic, tenantsHost{s.node, tenants}.answerMarks)
 	registry.MustRegister(store, tenants)
-	s.node.Answer(forwardedTopic, tenants.answerForwarded)
+	forwardedTopic.serve(tenants)
+	renewedTopic.serve(tenants)
 	s.node.Answer(followingTopic, tenants.answerReports)
 	s.node.Answer(factsTopic, tenants.answerFacts)
-	s.node.Answer(renewedTopic, tenants.answerRenewed)
 	s.node.OnStatus(store.CompleteStatus)
 	var running sync.WaitGroup
 	running.Go(tenants.run)
@@ -119,41 +117,15 @@ func (s *Server) followConfig(
 	if id == kv.DefaultTenant {
 		cfg.Layout = s.layout
 	}
-	cfg.Renewed = func(ctx context.Context) []kv.LeaseID { return s.askRenewed(ctx, id) }
+	cfg.Renewed = func(ctx context.Context) []kv.LeaseID {
+		return renewedTopic.ask(ctx, s.node, id, 0)
+	}
 	cfg.Forwarded = func(ctx context.Context, after kv.Revision) []kv.Revision {
-		return s.askForwarded(ctx, id, after)
+		return forwardedTopic.ask(ctx, s.node, id, after)
 	}
 	cfg.Save = func(ctx context.Context, keep follow.Keep) (string, error) {
 		return kept.save(ctx, t, keptKind{id, s.ownerOf(id), keep})
 	}
 	cfg.Kept = func() []string { return kept.of(id) }
 	return cfg
-}
-
-// The query of forwardedTopic is a revision and a tenant.
-const forwardedTopic = "forwarded"
-
-func (all *tenantStores) answerForwarded(query []byte) []byte {
-	after, n := binary.Varint(query)
-	id, _ := binary.Uvarint(query[max(n, 0):])
-	t, ok := all.byShard.Load(kv.ShardID(id))
-	if !ok {
-		return nil
-	}
-	answer, _ := json.Marshal(t.(*tenantStore).Forwarded(kv.Revision(after))) // numbers can't fail
-	return answer
-}
-
-// askForwarded implements follow.Config.Forwarded.
-func (s *Server) askForwarded(
-	ctx context.Context, tenant kv.ShardID, after kv.Revision,
-) (all []kv.Revision) {
-	query := binary.AppendUvarint(binary.AppendVarint(nil, int64(after)), uint64(tenant))
-	for _, a := range s.node.AskAll(ctx, forwardedTopic, query) {
-		var some []kv.Revision
-		if a.Err == nil && json.Unmarshal(a.Data, &some) == nil {
-			all = append(all, some...)
-		}
-	}
-	return all
 }

@@ -8,21 +8,18 @@ import (
 
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/sched"
 )
 
-const (
-	factsTopic = "follow-facts"
-	// The query of renewedTopic is a tenant.
-	renewedTopic = "renewed"
-)
+const factsTopic = "follow-facts"
 
 // facts returns this node's facts about all tenants that have a source, the default one too.
 func (all *tenantStores) facts() map[kv.ShardID]follow.Facts {
 	facts := map[kv.ShardID]follow.Facts{}
-	for id, store := range all.byShard.Range {
-		if f, needed := store.(*tenantStore).Facts(); needed {
-			facts[id.(kv.ShardID)] = f
+	for id, store := range all.of(all.node, kv.DefaultTenant).Awake {
+		if f, needed := store.Facts(); needed {
+			facts[id] = f
 		}
 	}
 	return facts
@@ -50,27 +47,47 @@ func (all *tenantStores) exchangeFacts() {
 				heard[id] = append(heard[id], f)
 			}
 		}
-		for id, store := range all.byShard.Range {
-			store.(*tenantStore).Hear(heard[id.(kv.ShardID)], askedAt)
+		for id, store := range all.of(all.node, kv.DefaultTenant).Awake {
+			store.Hear(heard[id], askedAt)
 		}
 	}
 }
 
-func (all *tenantStores) answerRenewed(query []byte) []byte {
-	id, _ := binary.Uvarint(query)
-	t, ok := all.byShard.Load(kv.ShardID(id))
-	if !ok {
-		return nil
-	}
-	answer, _ := json.Marshal(t.(*tenantStore).Renewed()) // numbers can't fail
-	return answer
+// listTopic is a list of numbers that each node has for a tenant. Its query is a revision and the
+// tenant.
+type listTopic[T ~int64 | ~uint64] struct {
+	name string
+	list func(s *follow.Store, after kv.Revision) []T
 }
 
-// askRenewed implements follow.Config.Renewed.
-func (s *Server) askRenewed(ctx context.Context, tenant kv.ShardID) (all []kv.LeaseID) {
-	for _, a := range s.node.AskAll(ctx, renewedTopic, binary.AppendUvarint(nil, uint64(tenant))) {
-		var some []kv.LeaseID
-		_ = json.Unmarshal(a.Data, &some) // a node that is down renews none
+var (
+	forwardedTopic = listTopic[kv.Revision]{"forwarded", (*follow.Store).Forwarded}
+	renewedTopic   = listTopic[kv.LeaseID]{
+		"renewed", func(s *follow.Store, _ kv.Revision) []kv.LeaseID { return s.Renewed() },
+	}
+)
+
+// serve lets the node answer the topic.
+func (t listTopic[T]) serve(all *tenantStores) {
+	all.node.Answer(t.name, func(query []byte) (answer []byte) {
+		after, n := binary.Varint(query)
+		id, _ := binary.Uvarint(query[max(n, 0):])
+		if store, ok := all.byShard.Load(kv.ShardID(id)); ok {
+			list := t.list(store.(*tenantStore).Store, kv.Revision(after))
+			answer, _ = json.Marshal(list) // numbers can't fail
+		}
+		return answer
+	})
+}
+
+// ask joins the lists of all nodes that answer.
+func (t listTopic[T]) ask(
+	ctx context.Context, n *node.Node, tenant kv.ShardID, after kv.Revision,
+) (all []T) {
+	query := binary.AppendUvarint(binary.AppendVarint(nil, int64(after)), uint64(tenant))
+	for _, a := range n.AskAll(ctx, t.name, query) {
+		var some []T
+		_ = json.Unmarshal(a.Data, &some) // a node that is down has none
 		all = append(all, some...)
 	}
 	return all
