@@ -102,6 +102,7 @@ var unlogged = []string{
 	"RequireUser", // a part of calls that are logged
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",
 	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
+	"ShownFollow",     // a part of Tenants
 	"RequireOutsider", // scrapes of metrics
 	"AdmitStandby",    // polls; a refusal by RequireRoot
 	"Account", "KnownAccount", "WithShare", "Hosting",

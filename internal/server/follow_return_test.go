@@ -237,12 +237,12 @@ func TestReadsAfterClaimAreNotStale(t *testing.T) {
 	for name, standby := range map[string]tenantHost{"near": b, "far": c} {
 		standby.awaitKeys("root", "/none", 0)
 		prefix := "/" + name + "/"
-		must(a.root.CreateTenant(t.Context(), kvjson.TenantRequest{Name: name, Prefix: prefix}))
+		a.claim(name)
 		a.root.put(prefix + "new")
 		req := kv.RangeRequest{Range: kv.PrefixRange([]byte(prefix))}
-		if resp, err := standby.root.Range(t.Context(), req); err == nil && len(resp.KVs) == 0 {
+		if resp, err := standby.root.Range(t.Context(), req); err == nil && len(resp.KVs) < 2 {
 			t.Errorf("the %s standby misses a write", name)
 		}
-		standby.awaitKeys("root", prefix, 1)
+		standby.awaitKeys("root", prefix, 2)
 	}
 }

@@ -13,6 +13,7 @@ var fenceDisasters = []procedure{
 	{"death amid a promotion", (*world).dieAmidPromotion},
 	{"disarmed fence", (*world).disarmAfterPromotion},
 	{"repaired primary", (*world).repairPrimary},
+	{"recovered primary", (*world).recoverPrimary},
 }
 
 // RunFence simulates one of the fenceDisasters. Each process has a clock of its own.
@@ -102,18 +103,40 @@ func (w *world) repairPrimary(c *cluster) {
 		old.cuts--
 	})
 	w.setSource(old)
-	old.eventually("a write", func(p *process) error {
-		resp, err := kv.Put(w.ctx, p.store, kv.PutRequest{Key: []byte("new")})
-		if err == nil && resp.Revision < raised {
-			w.failf("%v takes a write of its own", p)
-		}
-		return err
-	})
+	old.requireWriteFrom(raised)
 	if value := old.readAll()[0].Value; string(value) != "shared" || old.saves == 0 {
 		w.failf("it has %q, and has saved its keys %d times", value, old.saves)
 	}
 	c.cuts--
 	c.awaitSource(kv.SourceFollows)
+}
+
+// recoverPrimary loses a primary whose --follow has stayed. It returns with another ID, and shares
+// no version with its successor.
+func (w *world) recoverPrimary(c *cluster) {
+	w.repairPrimary(c)
+	next := c.source
+	next.readAll()
+	c.halt()
+	raised := next.insist(follow.Request{Force: true}).Loss.RaisedTo
+	next.putAll([]byte("changed"))
+	next.requireWriteFrom(raised)
+	c.id++
+	c.resume()
+	w.setSource(c)
+	c.awaitStatus("a standby", func(st *kv.FollowStatus) bool { return st.State == kv.Following })
+	c.requireWriteFrom(raised)
+}
+
+// requireWriteFrom fails if a write gets a revision from before a forced promotion.
+func (c *cluster) requireWriteFrom(raised kv.Revision) {
+	c.eventually("a write", func(p *process) error {
+		resp, err := kv.Put(c.w.ctx, p.store, kv.PutRequest{Key: []byte("new")})
+		if err == nil && resp.Revision < raised {
+			c.w.failf("%v takes a write of its own", p)
+		}
+		return err
+	})
 }
 
 func (c *cluster) halt() {
