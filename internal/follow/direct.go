@@ -27,6 +27,7 @@ type Metered interface {
 
 // Metrics are those of a source.
 type Metrics struct {
+	// Watches is 0 if that is unknown.
 	Watches int
 	// IgnoresFence is true of Miruvor before 0.3.0.
 	IgnoresFence bool

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,6 +32,10 @@ func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
 		if err := addMetrics(ctx, &sum, transport, endpoint); err != nil {
 			return sum, fmt.Errorf("metrics of %s: %w", endpoint, err)
 		}
+	}
+	// grpc-proxy has watches of its own, and merges those of its clients.
+	if slices.ContainsFunc(last.channels, func(ch *channel) bool { return ch.proxied }) {
+		sum.Watches = 0
 	}
 	return sum, nil
 }

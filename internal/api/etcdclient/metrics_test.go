@@ -25,6 +25,10 @@ func TestMetrics(t *testing.T) {
 		if got, err := c.Metrics(t.Context()); got != want || err != nil {
 			t.Errorf("%q: %+v, %v", page, got, err)
 		}
+		c.surveys.latest().channels[0].proxied = true
+		if got, err := c.Metrics(t.Context()); got.Watches != 0 || err != nil {
+			t.Errorf("%q behind a proxy: %+v, %v", page, got, err)
+		}
 		c.Close()
 		s.Close()
 	}
