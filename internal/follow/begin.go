@@ -29,9 +29,9 @@ func (s *setting) note(r *record) {
 
 // isNew reports whether the cluster may have to follow, and has not begun at an epoch. It serves no
 // client then.
-func (s *Store) isNew(epoch uint64) bool {
+func (s *Store) isNew(mode wire.Mode, epoch uint64) bool {
 	if c := s.cfg.Cluster; c != nil && len(c.cfg.Endpoints) > 0 {
-		return s.awaitsCluster()
+		return s.awaitsCluster(mode)
 	}
 	if len(s.cfg.Endpoints) == 0 || s.setting.ignored.Load() {
 		return false
@@ -124,7 +124,7 @@ func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	case failure == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
 		return s.stepDown(ctx, r, other.Fence)
 	case failure == nil && stays && other.maySucceed(r, s.layout().RestoredAt):
-		return s.fenceUnproven(ctx, r, other.Fence)
+		return s.fenceInDoubt(ctx, r, other.Fence)
 	case stays:
 	case other.isFollower(), other.isFenced,
 		failure != nil && !refuses && s.layout().IsJustRestored:

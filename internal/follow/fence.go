@@ -114,7 +114,7 @@ func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	switch {
 	case err != nil:
 		return false, err
-	case r.Mode.Replays() || s.isNew(r.Epoch):
+	case r.Mode.Replays() || s.isNew(r.Mode, r.Epoch):
 		return false, errFollowsThird
 	case r.Mode != wire.ModePrimary && r.Fence != f:
 		return false, errOtherFence

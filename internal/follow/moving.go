@@ -10,7 +10,7 @@ import (
 const (
 	tenantMoves = "it moves in or out, so a third cluster takes its writes; promote or delete it " +
 		"in the primary. --force leaves it fenced here"
-	unprovenTenant = "it was moving in or out when the primary was lost, so a third cluster may " +
+	tenantInDoubt = "it was moving in or out when the primary was lost, so a third cluster may " +
 		"take its writes. To go on there, delete it here. To take writes here, stop that one, " +
 		"and run miruvor alarm disarm with --tenant"
 )
@@ -33,7 +33,7 @@ func (l link) sourceMoves(ctx context.Context) (bool, error) {
 // cluster has no credentials for the third one, so it can neither follow nor fence that.
 func (s *Store) fencedForMove(r *record) record {
 	return record{
-		Mode: wire.ModeFenced, Epoch: r.Epoch, Generation: r.Generation, Unproven: true,
+		Mode: wire.ModeFenced, Epoch: r.Epoch, Generation: r.Generation, InDoubt: true,
 		Fence: newFence(s.Standing().Cluster, s.cfg.Runtime.Random()),
 	}
 }
@@ -42,7 +42,7 @@ func (s *Store) fencedForMove(r *record) record {
 func (s *Store) fencedTenants(ctx context.Context) (names []string) {
 	for _, shard := range s.tenantsWith(isInCatalog) {
 		if t, err := s.cfg.Host.Follower(ctx, shard.ID); err == nil {
-			if r := t.known.Load(); r != nil && (r.Moves || r.Unproven) {
+			if r := t.known.Load(); r != nil && (r.Moves || r.InDoubt) {
 				names = append(names, shard.Tenant.Name)
 			}
 		}

@@ -160,10 +160,10 @@ func (s *Store) checkRequest(r *record, req Request) error {
 		return kv.Invalid("the %s no longer has an old source", s.noun())
 	case req.ObserveSeconds < 0 || req.ObserveSeconds > observeMax.Seconds():
 		return kv.Invalid("the time to observe must be from 0 to %v", observeMax)
-	case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
+	case r.Mode == wire.ModeCopying || s.isNew(r.Mode, r.Epoch):
 		return kv.Invalid("the %s has no whole copy of its source yet; see %s", s.noun(),
 			s.statusCommand())
-	case r.Unproven:
+	case r.InDoubt:
 		return kv.Invalid("the %s is fenced: %s", s.noun(), s.status(r).Problem)
 	case r.state() == kv.Fenced:
 		return kv.Invalid("another cluster has taken over from this one; to switch back, %s "+

@@ -71,8 +71,8 @@ type record struct {
 	// IDs are those under which the cluster has been a primary with them. A recovery gives it
 	// another one, and its successor knows only the old one.
 	IDs []kv.ClusterID `json:"ids,omitempty"`
-	// Unproven means that it has fenced itself, since another cluster may take its writes.
-	Unproven bool `json:"unproven,omitempty"`
+	// InDoubt means that it has fenced itself, since another cluster may take its writes.
+	InDoubt bool `json:"in_doubt,omitempty"`
 }
 
 func (r *record) state() kv.FollowState {

@@ -42,7 +42,7 @@ func route[T any](
 		if err != nil {
 			return result, err
 		}
-		if r.Mode == wire.ModeCopying || s.isNew(r.Epoch) {
+		if r.Mode == wire.ModeCopying || s.isNew(r.Mode, r.Epoch) {
 			return result, s.errCopying()
 		}
 		if r.Mode != wire.ModeFollowing {

@@ -123,7 +123,7 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 			why += ": " + problem
 		}
 		_, err = d.write(ctx, r.calledOff(why))
-	case len(d.endpoints(r)) == 0, r.Unproven:
+	case len(d.endpoints(r)) == 0, r.InDoubt:
 	case r.Mode == wire.ModeFenced:
 		err = d.followSuccessor(ctx, r)
 	case r.Mode.Replays():

@@ -192,8 +192,8 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	if doubt != "" && st.SourceFence == kv.SourceFollows { // that was before the node started
 		st.SourceFence = ""
 	}
-	if r.Unproven {
-		st.Problem = s.either(unprovenCluster, unprovenTenant)
+	if r.InDoubt {
+		st.Problem = s.either(clusterInDoubt, tenantInDoubt)
 	}
 	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
@@ -217,7 +217,7 @@ func (s *Store) Report() Report {
 func (s *Store) CompleteStatus(st *kv.Status) {
 	st.Follow, st.Standbys = s.status(s.known.Load()), s.standbys.list(s.cfg.Runtime.Now())
 	st.Revision = max(st.Revision, s.forwarded.last.Get()) // a client has seen that here
-	if mode, epoch := s.Mode(); !st.Ready || mode != wire.ModeCopying && !s.isNew(epoch) {
+	if mode, epoch := s.Mode(); !st.Ready || mode != wire.ModeCopying && !s.isNew(mode, epoch) {
 		return
 	}
 	st.Ready, st.Waiting = false, "the copy of the source"

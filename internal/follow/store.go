@@ -107,7 +107,7 @@ func (s *Store) rangeLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 			s.forwarded.last.Forget(written)
 		}
 	}
-	if mode, epoch := s.Mode(); mode == wire.ModeCopying || epoch == 0 && s.isNew(epoch) {
+	if mode, epoch := s.Mode(); mode == wire.ModeCopying || epoch == 0 && s.isNew(mode, epoch) {
 		return kv.RangeResponse{}, s.errCopying()
 	}
 	return resp, err

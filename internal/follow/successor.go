@@ -93,11 +93,11 @@ func (c counterpart) maySucceed(r *record, restoredAt kv.Revision) bool {
 	return c.descends && r.Left == kv.SourceFollows || restoredAt > 0 && max(r.Last, r.Began) == 0
 }
 
-// fenceUnproven stops the writes of a primary. It keeps its keys until the operator decides.
-func (s *Store) fenceUnproven(ctx context.Context, r *record, f fenceID) error {
-	s.cfg.Log.Error("this cluster fences itself", "cause", unprovenCluster)
+// fenceInDoubt stops the writes of a primary. It keeps its keys until the operator decides.
+func (s *Store) fenceInDoubt(ctx context.Context, r *record, f fenceID) error {
+	s.cfg.Log.Error("this cluster fences itself", "cause", clusterInDoubt)
 	next := r.draining(f)
-	next.Unproven = true
+	next.InDoubt = true
 	r, err := s.write(ctx, next)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (s *Store) fenceUnproven(ctx context.Context, r *record, f fenceID) error {
 	return s.fenceSelf(ctx, r, f)
 }
 
-const unprovenCluster = "the cluster at --follow was promoted, and seems to have taken over. To " +
+const clusterInDoubt = "the cluster at --follow was promoted, and seems to have taken over. To " +
 	"follow it, move the data directories of all nodes here aside, and start them again. To " +
 	"take writes here instead, run miruvor alarm disarm"
 

@@ -118,14 +118,14 @@ func (s *Store) isBehindCluster(r *record) bool {
 }
 
 // awaitsCluster reports whether a tenant's cluster may have to follow, or has stepped down before
-// the tenant.
-func (s *Store) awaitsCluster() bool {
-	own, _ := s.Mode()
+// the tenant. own is the mode under which a request runs: the node may have applied a fence that
+// the tenant's leader has not.
+func (s *Store) awaitsCluster(own wire.Mode) bool {
 	mode, epoch := s.cfg.Cluster.Mode()
 	known := s.cfg.Cluster.known.Load()
 	// A node may hear of the tenant's promotion before the cluster's.
 	isPromoted := mode.Replays() && known != nil && known.Fence != 0 && known.state() != kv.Fenced
-	return s.cfg.Cluster.isNew(epoch) ||
+	return s.cfg.Cluster.isNew(mode, epoch) ||
 		own.TakesWrites() && mode != wire.ModePrimary && !isPromoted
 }
 

@@ -172,7 +172,7 @@ func (s *Store) ReplaceRecord(
 		return 0, err
 	}
 	if name != kv.RecordAuth || !s.sharesUsers(r) ||
-		r.Mode == wire.ModePrimary && !s.isNew(r.Epoch) {
+		r.Mode == wire.ModePrimary && !s.isNew(r.Mode, r.Epoch) {
 		return s.Node.ReplaceRecord(ctx, name, version, data)
 	}
 	own, err := s.readUsers(ctx)
