@@ -31,6 +31,9 @@ func (s *Store) meet(ctx context.Context, r *record, to Address) (c counterpart,
 	if c.lineage, err = askLineage(ctx, source.Range); err != nil {
 		return c, err
 	}
+	if r.Fence != 0 && c.Fence == r.Fence && c.State == kv.Primary {
+		return c, kv.Invalid("the address leads to this %s itself", s.noun())
+	}
 	alarms, err := source.Alarms(ctx)
 	c.isFenced = slices.ContainsFunc(alarms, func(a kv.Alarm) bool { return fenceOf(a) != 0 })
 	c.descends = slices.Contains(s.ownIDs(r), c.Source)
