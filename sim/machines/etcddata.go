@@ -1,18 +1,10 @@
 package machines
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
-	"github.com/miruvor/miruvor/internal/kv"
-)
-
-// In the logs of killEtcd, each entry makes the revision of its index.
-const (
-	// forkIndex is the last entry that the leader of deposedTerm has in common with the others.
-	forkIndex, deposedTerm = 96, 2
-	// The entry compactionIndex compacts at compactedRevision, and grants a lease.
-	compactionIndex, compactedRevision = 99, 90
 )
 
 // damage is what is wrong with a member's database.
@@ -25,18 +17,6 @@ const (
 	unreadable
 )
 
-// etcdData returns the data of a sound member, without the hashes of keys.
-func etcdData(at lifecycle.EtcdPosition) *lifecycle.EtcdData {
-	d := &lifecycle.EtcdData{
-		Revision: kv.Revision(at.Index), CommittedIndex: forkIndex, CommittedRevision: forkIndex,
-	}
-	if at.Term != deposedTerm && at.Index >= compactionIndex {
-		d.Compacted = compactedRevision
-		d.Leases = lifecycle.EtcdTable{Hash: 1, Since: compactionIndex}
-	}
-	return d
-}
-
 // damageEtcd damages a minority of the members, or none.
 func (c *cluster) damageEtcd() {
 	for _, m := range shuffled(c.world, c.members)[:c.rng.IntN((c.size+1)/2)] {
@@ -45,22 +25,16 @@ func (c *cluster) damageEtcd() {
 	}
 }
 
-// etcdState returns what a member tells of its data.
-func (m *machine) etcdState(spans []lifecycle.EtcdSpan) *lifecycle.EtcdState {
-	state, data := *m.disk.etcd, *m.disk.etcd.Data
-	for _, span := range spans {
-		hash := uint64(max(span.From, data.Compacted)<<16 | min(span.To, data.Revision))
-		if state.Self.Position.Term == deposedTerm && span.To > forkIndex {
-			hash |= 1 << 32
-		}
-		if m.damage == changedValue {
-			hash |= 1 << 33
-		}
-		data.Keys = append(data.Keys, lifecycle.EtcdKeys{EtcdSpan: span, Hash: hash})
-	}
-	switch state.Data = &data; m.damage {
+// etcdState returns what a process tells of its data.
+func (p *process) etcdState() *lifecycle.EtcdState {
+	state := *p.disk.etcd
+	at := cmp.Or(p.caughtUp, state.Self.Position)
+	state.Data = &lifecycle.EtcdData{At: at, Keys: at.Term<<32 | at.Index<<1}
+	switch p.damage {
+	case changedValue:
+		state.Data.Keys++
 	case changedUser:
-		data.Users.Hash++
+		state.Data.Users++
 	case unreadable:
 		state.Data = &lifecycle.EtcdData{Unreadable: "a page is damaged"}
 	}

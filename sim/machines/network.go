@@ -67,7 +67,7 @@ func (p *process) ask(address string) {
 			body, err := other.state().EncodeReport(other.state().Nodes())
 			p.must(err)
 			report, failure = lifecycle.DecodeReport(other.hello(), body)
-		} else if p.askAboutEtcd(address, nil).State != nil {
+		} else if p.askAboutEtcd(address).State != nil {
 			failure = lifecycle.ErrEtcdData
 		}
 		p.later(p.delay(), func() {

@@ -25,6 +25,8 @@ type process struct {
 	links     []*link
 	// store is nil until the node has a role.
 	store *store
+	// caughtUp is the end of the log of etcd that it has fetched, if any.
+	caughtUp lifecycle.EtcdPosition
 }
 
 func (p *process) runs() bool { return p != nil && p.machine.process == p }

@@ -68,7 +68,6 @@ func (c *cluster) killEtcd() lifecycle.EtcdPosition {
 			at.Term, at.Index = at.Term-1, at.Index+5
 		}
 		own.Self.Position, c.members[i].disk.etcd = at, own
-		own.Data = etcdData(at)
 	}
 	return committed
 }
@@ -103,7 +102,6 @@ func (c *cluster) resumeEtcd(term uint64) bool {
 		m.switchOff()
 		own := *m.disk.etcd
 		own.Self.Position, m.disk.etcd = lifecycle.EtcdPosition{Term: term, Index: 200}, &own
-		own.Data = etcdData(own.Self.Position)
 	}
 	return true
 }
@@ -126,9 +124,9 @@ func (c *cluster) checkSource(committed lifecycle.EtcdPosition) {
 func (p *process) elect(e *lifecycle.Election, last lifecycle.ElectionStep) {
 	answers := map[string]lifecycle.EtcdAnswer{}
 	for _, address := range last.Ask {
-		answers[address] = p.askAboutEtcd(address, last.Spans)
+		answers[address] = p.askAboutEtcd(address)
 	}
-	e.Own = *p.etcdState(last.Spans)
+	e.Own = *p.etcdState()
 	p.later(p.delay(), func() {
 		switch step := e.Next(p.clock(), answers); {
 		case last.Takeover != nil && step.Confirms(last):
@@ -137,13 +135,23 @@ func (p *process) elect(e *lifecycle.Election, last lifecycle.ElectionStep) {
 			p.failf("%v is a member, and stops: %v", p.machine, step.Stop)
 		case step.Takeover != nil: // it restores
 			p.later(p.upTo(3*time.Second), func() { p.elect(e, step) })
+		case step.CatchUp != nil && p.canFetchLog(*step.CatchUp):
+			p.later(p.upTo(time.Second), func() {
+				p.caughtUp = step.CatchUp.Position
+				p.elect(e, step)
+			})
 		default:
 			p.later(200*time.Millisecond, func() { p.elect(e, step) })
 		}
 	})
 }
 
-func (p *process) askAboutEtcd(address string, spans []lifecycle.EtcdSpan) lifecycle.EtcdAnswer {
+func (p *process) canFetchLog(of lifecycle.EtcdMember) bool {
+	told := p.askAboutEtcd(of.Peer).State
+	return told != nil && told.Self.Position == of.Position
+}
+
+func (p *process) askAboutEtcd(address string) lifecycle.EtcdAnswer {
 	if other := p.at(address); other != nil && other.disk.takeover != nil {
 		founded := other.state().Founding.Exists()
 		return lifecycle.EtcdAnswer{Takeover: other.disk.takeover, Founded: founded}
@@ -151,7 +159,7 @@ func (p *process) askAboutEtcd(address string, spans []lifecycle.EtcdSpan) lifec
 	for _, m := range p.machines {
 		if m.address == address && m.process.runs() && m.disk.etcd != nil &&
 			p.now >= max(p.cutUntil, m.cutUntil) {
-			return lifecycle.EtcdAnswer{State: m.etcdState(spans)}
+			return lifecycle.EtcdAnswer{State: m.process.etcdState()}
 		}
 	}
 	return lifecycle.EtcdAnswer{Err: errNoAnswer}

@@ -17,81 +17,65 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Contents has the hashes by which members compare their data, in 24 bytes for each version. They
-// cover only what is equal on all sound members. It is safe for concurrent use.
-type Contents struct {
-	data     lifecycle.EtcdData
-	versions []version
-}
-
-// version is current from one revision until just before another. A deletion never is.
+// version is current until just before a revision. A deletion never is.
 type version struct {
-	from, until kv.Revision
-	hash        uint64
+	until kv.Revision
+	hash  uint64
 }
 
-// leaseTTLFloor is the most to which a member raises a time to live, by its election timeout.
-const leaseTTLFloor = 75
+// highestTTLMin is the most to which a member raises a time to live, by its election timeout.
+const highestTTLMin = 75
 
-// Examine calls Export, and reads the result.
-func (d *Dir) Examine(to *os.File) (*Contents, error) {
+// Examine calls Export, and returns the hashes by which members compare their data. They cover only
+// what is equal on all sound members. ttlMin is the member's least time to live, in seconds.
+func (d *Dir) Examine(to *os.File, ttlMin int64) (*lifecycle.EtcdData, error) {
 	if err := d.Export(to); err != nil {
 		return nil, err
 	}
-	c := &Contents{}
-	if err := c.read(to); err != nil {
-		return nil, err
-	}
-	data, at := &c.data, d.State.Self.Position
-	data.CommittedIndex, data.CommittedRevision = max(d.log.commit, d.db.index), d.db.revision
-	if data.CommittedIndex == at.Index {
-		data.CommittedRevision = data.Revision
-	}
-	data.Leases.Since = d.log.lastChange(at, changesLeases)
-	data.Users.Since = d.log.lastChange(at, changesUsers)
-	data.Passwords.Since = data.Users.Since
-	return c, nil
-}
-
-// Data returns the description, with the hashes of some spans.
-func (c *Contents) Data(spans []lifecycle.EtcdSpan) *lifecycle.EtcdData {
-	data := c.data
-	for _, span := range spans {
-		var sum uint64
-		for _, v := range c.versions {
-			if v.from <= span.To && v.until > span.From {
-				sum += v.hash
-			}
-		}
-		// The difference of two bare sums would be the hash of a single value.
-		data.Keys = append(data.Keys, lifecycle.EtcdKeys{EtcdSpan: span, Hash: hashf("%d", sum)})
-	}
-	return &data
-}
-
-func (c *Contents) read(file *os.File) error {
-	latest := map[uint64]int{} // by the hash of a key
-	sum, err := etcdfile.Read(file.Name(), file, etcdfile.Sink{
+	data := &lifecycle.EtcdData{At: d.end, Leases: lifecycle.EtcdLeases{TTLMin: ttlMin}}
+	keys := history{latest: map[uint64]int{}}
+	sum, err := etcdfile.Read(to.Name(), to, etcdfile.Sink{
 		Lease: func(l *kv.Lease) error {
-			c.data.Leases.Hash += hashf("%d %d", l.ID, max(l.Granted, leaseTTLFloor))
+			data.Leases.Exact += hashf("%d %d", l.ID, max(l.Granted, ttlMin))
+			data.Leases.Rough += hashf("%d %d", l.ID, max(l.Granted, highestTTLMin))
 			return nil
 		},
-		Version: func(v *etcdfile.Version) error {
-			key := hash(v.Key)
-			if i, ok := latest[key]; ok {
-				c.versions[i].until = min(c.versions[i].until, v.ModRevision)
-			}
-			latest[key], c.versions = len(c.versions), append(c.versions, newVersion(key, v))
-			return nil
-		},
+		Version: keys.add,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c.data.Revision, c.data.Compacted = sum.Revision, sum.Compacted
-	c.data.Users.Hash, c.data.Passwords.Hash = hashUsers(&sum.Tables)
-	c.data.Alarms, err = readAlarms(file, sum.Bytes)
-	return err
+	data.Compacted = sum.Compacted
+	data.Keys = hashf("%d %d %d", sum.Compacted, sum.Revision, keys.sumFrom(sum.Compacted))
+	data.Users, data.Passwords = hashUsers(&sum.Tables)
+	data.Alarms, err = readAlarms(to, sum.Bytes)
+	return data, err
+}
+
+// history has the hashes of all versions.
+type history struct {
+	versions []version
+	// latest has an index in versions for the hash of each key.
+	latest map[uint64]int
+}
+
+func (h *history) add(v *etcdfile.Version) error {
+	key := hash(v.Key)
+	if i, ok := h.latest[key]; ok {
+		h.versions[i].until = min(h.versions[i].until, v.ModRevision)
+	}
+	h.latest[key], h.versions = len(h.versions), append(h.versions, newVersion(key, v))
+	return nil
+}
+
+// sumFrom leaves out what a compaction deletes, which each member does at its own pace.
+func (h *history) sumFrom(compacted kv.Revision) (sum uint64) {
+	for _, v := range h.versions {
+		if v.until > compacted {
+			sum += v.hash
+		}
+	}
+	return sum
 }
 
 func newVersion(key uint64, v *etcdfile.Version) version {
@@ -103,9 +87,9 @@ func newVersion(key uint64, v *etcdfile.Version) version {
 		fields = binary.BigEndian.AppendUint64(fields, n)
 	}
 	if v.Deleted {
-		return version{v.ModRevision, v.ModRevision, hash(fields)}
+		return version{v.ModRevision, hash(fields)}
 	}
-	return version{v.ModRevision, math.MaxInt64, hash(fields)}
+	return version{math.MaxInt64, hash(fields)}
 }
 
 // hashUsers leaves the auth revision out: it grants nothing, and a repeated entry raises it.
@@ -148,18 +132,6 @@ func readAlarms(file *os.File, size int64) (alarms []kv.Alarm, err error) {
 		return nil
 	})
 	return alarms, err
-}
-
-func changesLeases(r *etcdserverpb.InternalRaftRequest) bool {
-	return r.LeaseGrant != nil || r.LeaseRevoke != nil
-}
-
-func changesUsers(r *etcdserverpb.InternalRaftRequest) bool {
-	return r.AuthEnable != nil || r.AuthDisable != nil ||
-		r.AuthUserAdd != nil || r.AuthUserDelete != nil || r.AuthUserChangePassword != nil ||
-		r.AuthUserGrantRole != nil || r.AuthUserRevokeRole != nil ||
-		r.AuthRoleAdd != nil || r.AuthRoleDelete != nil ||
-		r.AuthRoleGrantPermission != nil || r.AuthRoleRevokePermission != nil
 }
 
 func hash(data []byte) uint64 {

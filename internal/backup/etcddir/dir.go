@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/backup/bolt"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
@@ -32,6 +33,9 @@ type Dir struct {
 	db    *database
 	log   *raftLog
 	files []*os.File
+	// unapplied are the entries that bring the database to end.
+	unapplied []*raftpb.Entry
+	end       lifecycle.EtcdPosition
 }
 
 // HasLog reports whether a directory has files of etcd's log.
@@ -56,6 +60,7 @@ func Open(member, logDir string) (*Dir, error) {
 	if err := d.read(member, logDir); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	d.unapplied, d.end = d.log.after(d.db.index), d.State.Self.Position
 	return d, nil
 }
 
@@ -103,7 +108,7 @@ func (d *Dir) isRestored() bool {
 }
 
 // Unapplied returns the number of entries that only the log has.
-func (d *Dir) Unapplied() int { return len(d.log.after(d.db.index)) }
+func (d *Dir) Unapplied() int { return len(d.unapplied) }
 
 // Export writes a snapshot with all entries of the log applied, and does not sync it. That includes
 // those which the member does not know to be committed: a leader may have acknowledged them.
@@ -117,7 +122,7 @@ func (d *Dir) Export(to *os.File) error {
 	if d.Unapplied() == 0 {
 		return nil
 	}
-	return replay(to.Name(), d.log.after(d.db.index))
+	return replay(to.Name(), d.unapplied)
 }
 
 // Close releases the directory.

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/miruvor/miruvor/internal/backup/bolt"
 )
@@ -82,5 +83,26 @@ func TestOpen(t *testing.T) {
 		}
 		snapshot, err := os.Create(filepath.Join(member, "export"))
 		must(t, err, d.Export(snapshot), snapshot.Close(), d.Close())
+	}
+}
+
+// The log has five entries, and a snapshot at index 3. One of term 4 is from a later leader.
+func TestTail(t *testing.T) {
+	for term, want := range map[uint64]string{2: "[0 5 4 3 2 1]", 4: "[0 0 0 0 0 0]"} {
+		member := writeLog(t, 5, term)
+		writeDatabase(t, DatabaseIn(member), 3)
+		d, err := Open(member, filepath.Join(member, "wal"))
+		must(t, err)
+		var got []uint64
+		for back := range uint64(6) {
+			var entry raftpb.Entry
+			if tail, err := d.Tail(5-back, 1); err == nil {
+				must(t, proto.Unmarshal(tail[len(tail)-1], &entry))
+			}
+			got = append(got, entry.GetIndex())
+		}
+		if must(t, d.Close()); fmt.Sprint(got) != want {
+			t.Errorf("term %d: the entries are %v, want %s", term, got, want)
+		}
 	}
 }

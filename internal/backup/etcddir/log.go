@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -23,6 +24,13 @@ type raftLog struct {
 	// entries follow the snapshot without a gap.
 	entries []*raftpb.Entry
 	commit  uint64
+
+	// dir has the files, which may have earlier snapshots and entries.
+	dir       string
+	snapshots []*walpb.Snapshot
+	// older has the entries up to the snapshot that were asked for.
+	mu    sync.Mutex
+	older []*raftpb.Entry
 }
 
 func readLog(dir string) (_ *raftLog, err error) {
@@ -34,13 +42,8 @@ func readLog(dir string) (_ *raftLog, err error) {
 	if len(snapshots) == 0 {
 		return nil, errors.New("its first files are missing")
 	}
-	l := &raftLog{snapshot: snapshots[len(snapshots)-1]}
-	files, err := wal.OpenForRead(etcdLogger(), dir, l.snapshot)
-	if err != nil {
-		return nil, err
-	}
-	defer files.Close() // it fails for a log that is only read
-	owner, state, entries, err := files.ReadAll()
+	l := &raftLog{snapshot: snapshots[len(snapshots)-1], dir: dir, snapshots: snapshots}
+	owner, state, entries, err := readAfter(dir, l.snapshot)
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +52,17 @@ func readLog(dir string) (_ *raftLog, err error) {
 		return nil, fmt.Errorf("it ends at index %d, but %d was committed", last, l.commit)
 	}
 	return l, proto.Unmarshal(owner, &l.owner)
+}
+
+func readAfter(
+	dir string, start *walpb.Snapshot,
+) (owner []byte, _ *raftpb.HardState, _ []*raftpb.Entry, _ error) {
+	files, err := wal.OpenForRead(etcdLogger(), dir, start)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	defer files.Close() // it fails for a log that is only read
+	return files.ReadAll()
 }
 
 // after returns the entries after an index, which is not below the snapshot's.
@@ -70,23 +84,6 @@ func (l *raftLog) reconcile(appliedTerm, applied uint64) lifecycle.EtcdPosition 
 		at.Term, at.Index = max(at.Term, last.GetTerm()), max(at.Index, last.GetIndex())
 	}
 	return at
-}
-
-// lastChange returns the index of the last entry up to the member's position that may be a change
-// of some kind. Any entry that the log lacks may be one.
-func (l *raftLog) lastChange(
-	at lifecycle.EtcdPosition, changes func(*etcdserverpb.InternalRaftRequest) bool,
-) uint64 {
-	n := len(l.entries)
-	if n == 0 || l.entries[n-1].GetIndex() != at.Index || l.entries[n-1].GetTerm() != at.Term {
-		return at.Index
-	}
-	for _, entry := range slices.Backward(l.entries) {
-		if r, err := requestIn(entry); err != nil || r != nil && changes(r) {
-			return entry.GetIndex()
-		}
-	}
-	return l.snapshot.GetIndex()
 }
 
 // etcdLogger returns a logger that writes nothing, and panics where etcd would end the process.

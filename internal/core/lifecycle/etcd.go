@@ -75,7 +75,7 @@ type EtcdState struct {
 // cluster and members, but begins a new log.
 func (s *EtcdState) isFellow(other *EtcdState) bool {
 	return s.Cluster == other.Cluster && s.Self.ID != other.Self.ID &&
-		(s.Self.Position.RestoredAt == 0) == (other.Self.Position.RestoredAt == 0)
+		s.isRestored() == other.isRestored()
 }
 
 // Takeover is the decision of a source.

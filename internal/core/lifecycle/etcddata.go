@@ -1,120 +1,83 @@
 package lifecycle
 
-import (
-	"slices"
+import "github.com/miruvor/miruvor/internal/kv"
 
-	"github.com/miruvor/miruvor/internal/kv"
-)
-
-// EtcdData describes a member's database, with its whole log applied. The log has checksums, but
-// the database has none: only a comparison finds a changed value.
+// EtcdData describes a member's database, with a whole log applied. The log has checksums, but the
+// database has none: only a comparison finds a changed value.
 type EtcdData struct {
-	// Reading is true until the member has read its data. Unreadable says why that has failed. With
+	// Reading is true while the member reads its data. Unreadable says why that has failed. With
 	// either, the other fields are zero.
 	Reading    bool   `json:"reading,omitempty"`
 	Unreadable string `json:"unreadable,omitempty"`
 
-	Revision kv.Revision `json:"revision"`
-	// Compacted counts a compaction that has only begun.
-	Compacted kv.Revision `json:"compacted"`
-	// CommittedIndex and CommittedRevision are known to be committed.
-	CommittedIndex    uint64      `json:"committed_index"`
-	CommittedRevision kv.Revision `json:"committed_revision"`
+	// At is the end of that log: the member's own, or the one that it has caught up with. Missed is
+	// the end of a log that no longer has the entries for that.
+	At     EtcdPosition `json:"at"`
+	Missed EtcdPosition `json:"missed,omitzero"`
 
-	// Keys has the hashes that were asked for.
-	Keys   []EtcdKeys `json:"keys,omitempty"`
-	Leases EtcdTable  `json:"leases"`
-	// Users includes the roles, but not the passwords.
-	Users     EtcdTable  `json:"users"`
-	Passwords EtcdTable  `json:"passwords"`
+	// Keys is the hash of the keys at revision Compacted, and of all changes since.
+	Keys      uint64      `json:"keys"`
+	Compacted kv.Revision `json:"compacted"`
+	Leases    EtcdLeases  `json:"leases"`
+	// The hash Users includes the roles, but not the passwords.
+	Users     uint64     `json:"users"`
+	Passwords uint64     `json:"passwords"`
 	Alarms    []kv.Alarm `json:"alarms,omitempty"`
 }
 
-// EtcdSpan stands for the keys at revision From, and all their changes up to revision To. A
-// compaction at or below From does not change these.
-type EtcdSpan struct {
-	From kv.Revision `json:"from"`
-	To   kv.Revision `json:"to"`
+// EtcdLeases has hashes of the leases. Each member of etcd raises a time to live to a minimum that
+// follows from its own election timeout.
+type EtcdLeases struct {
+	// TTLMin is that minimum, in seconds.
+	TTLMin int64 `json:"ttl_min"`
+	// Exact is the hash with TTLMin, and Rough with the highest minimum that etcd allows.
+	Exact uint64 `json:"exact"`
+	Rough uint64 `json:"rough"`
 }
 
-// EtcdKeys is the hash of a span.
-type EtcdKeys struct {
-	EtcdSpan
-	Hash uint64 `json:"hash"`
-}
-
-// EtcdTable is the hash of data that has no history. No entry after index Since has changed it.
-type EtcdTable struct {
-	Hash  uint64 `json:"hash"`
-	Since uint64 `json:"since"`
+func (l EtcdLeases) differ(other EtcdLeases) bool {
+	return l.Rough != other.Rough || l.TTLMin == other.TTLMin && l.Exact != other.Exact
 }
 
 func (d *EtcdData) isRead() bool { return d != nil && !d.Reading && d.Unreadable == "" }
 
-func (d *EtcdData) hash(span EtcdSpan) (_ uint64, found bool) {
-	i := slices.IndexFunc(d.Keys, func(k EtcdKeys) bool { return k.EtcdSpan == span })
-	if i < 0 {
-		return 0, false
-	}
-	return d.Keys[i].Hash, true
+func (d *EtcdData) isReading() bool { return d != nil && d.Reading }
+
+func (s *EtcdState) isRestored() bool { return s.Self.Position.RestoredAt != 0 }
+
+// mustCatchUp reports whether a member has yet to apply the log of the newest.
+func (s *EtcdState) mustCatchUp(newest *EtcdState) bool {
+	end := newest.Self.Position
+	return s.Data.isRead() && newest.Data != nil && !s.isRestored() &&
+		s.Data.At != end && s.Data.Missed != end
 }
 
-// overlap is what two members have in common, unless one of them is damaged.
-type overlap struct {
-	// keys is zero if no revision can be compared.
-	keys EtcdSpan
-	// Their logs are equal up to index. It is 0 if that says nothing about their data.
-	index uint64
+// areComparable reports whether two members have the same data, unless one of them is damaged.
+// Restored members may each have a snapshot of their own.
+func areComparable(a, b *EtcdState) bool {
+	return a.Data.isRead() && b.Data.isRead() && a.Data.At.compare(b.Data.At) == 0 &&
+		(!a.isRestored() || a.Data.Compacted == b.Data.Compacted)
 }
 
-func overlapOf(older, newer *EtcdState) (o overlap) {
-	if older.Self.isNewer(newer.Self) {
-		older, newer = newer, older
-	}
-	a, b := older.Data, newer.Data
-	if !a.isRead() || !b.isRead() {
-		return o
-	}
-	var last kv.Revision
-	switch p, q := older.Self.Position, newer.Self.Position; {
-	case p.RestoredAt != 0: // each may have a snapshot of its own
-		if a.Revision == b.Revision {
-			last = a.Revision
-		}
-	case p == q:
-		o.index, last = p.Index, max(a.Revision, b.Revision)
-	case p.Term == q.Term: // Raft's log matching
-		o.index, last = p.Index, a.Revision
-	default:
-		o.index, last = a.CommittedIndex, a.CommittedRevision
-	}
-	if first := max(a.Compacted, b.Compacted); first <= last {
-		o.keys = EtcdSpan{first, last}
-	}
-	return o
-}
-
-func (o overlap) hasKeys() bool { return o.keys != EtcdSpan{} }
-
-func (o overlap) tablesDiffer(a, b EtcdTable) bool {
-	return o.index > 0 && max(a.Since, b.Since) <= o.index && a.Hash != b.Hash
-}
-
-// difference names what shows that one of two members is damaged, or is "". Both must have the hash
-// of their overlap.
+// difference names what shows that one of two members is damaged, or is "".
 func difference(a, b *EtcdState) string {
-	o := overlapOf(a, b)
-	if a == b || o == (overlap{}) {
-		return ""
-	}
-	ofA, _ := a.Data.hash(o.keys)
-	switch ofB, _ := b.Data.hash(o.keys); {
-	case ofA != ofB:
+	switch {
+	case !areComparable(a, b):
+	case a.Data.Keys != b.Data.Keys:
 		return "keys"
-	case o.tablesDiffer(a.Data.Leases, b.Data.Leases):
+	case a.isRestored(): // leases and users change without a new revision
+	case a.Data.Leases.differ(b.Data.Leases):
 		return "leases"
-	case o.tablesDiffer(a.Data.Users, b.Data.Users):
+	case a.Data.Users != b.Data.Users:
 		return "users"
 	}
 	return ""
+}
+
+func (s *EtcdState) agreesWith(other *EtcdState) bool {
+	return areComparable(s, other) && difference(s, other) == ""
+}
+
+func passwordsDiffer(a, b *EtcdState) bool {
+	return areComparable(a, b) && !a.isRestored() && a.Data.Passwords != b.Data.Passwords
 }

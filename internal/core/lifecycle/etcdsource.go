@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -11,8 +12,9 @@ import (
 // comparison chooses the source of a takeover. That is the newest voter of which all this holds:
 //
 //  1. Its log is as new as those of a majority, and so has every committed entry.
-//  2. Each voter whose data differs from its own is outvoted by a majority.
-//  3. If etcd has an alarm CORRUPT, a majority confirms its keys.
+//  2. A majority has the same data, once those that lag have applied the newest log. For a restored
+//     snapshot, which the operator has chosen, it is enough that no voter differs.
+//  3. If etcd has an alarm CORRUPT, that majority has more than one copy of the data.
 //  4. etcd is not fenced.
 type comparison struct {
 	// present are the voters that have answered, the newest first.
@@ -36,26 +38,15 @@ func (e *Election) newComparison(members []EtcdMember, answered map[EtcdID]*Etcd
 	return c
 }
 
-// spans returns those that the voters have to hash, and a voter that has not done so, or nil.
-func (c comparison) spans() (spans []EtcdSpan, late *EtcdState) {
-	for _, a := range c.present {
-		if a.Data != nil && a.Data.Reading {
-			late = a
-		}
-		for _, b := range c.present {
-			o := overlapOf(a, b)
-			if a == b || !o.hasKeys() {
-				continue
-			}
-			if !slices.Contains(spans, o.keys) {
-				spans = append(spans, o.keys)
-			}
-			if _, found := a.Data.hash(o.keys); !found {
-				late = a
-			}
+// late returns a voter whose data is not ready for the comparison, or nil. Unless isPatient, one
+// that can't get the newest log does not keep the others waiting.
+func (c comparison) late(isPatient bool) *EtcdState {
+	for _, m := range c.present {
+		if m.Data.isReading() || isPatient && m.mustCatchUp(c.present[0]) {
+			return m
 		}
 	}
-	return spans, late
+	return nil
 }
 
 func (c comparison) isMajority(counts func(*EtcdState) bool) bool {
@@ -93,8 +84,11 @@ func (c comparison) choose() (source *EtcdState, refusal string) {
 }
 
 const (
-	adviceChoose = "Start all members. If that does not help, stop the damaged one, or start a " +
-		"sound one alone with --force-new-cluster"
+	adviceChoose = "Start all members. If that does not help, start a sound one alone with " +
+		"--force-new-cluster, which keeps only the writes in its own log"
+	adviceConfirm = "Start all members, with this release. Or run etcd on these until they have " +
+		"caught up, and switch again. To accept the data as it is, start that member alone with " +
+		"--force-new-cluster"
 	adviceDisarm = "start etcd again, run etcdctl alarm disarm, and switch once more"
 )
 
@@ -105,31 +99,30 @@ func (c comparison) objectToData(m *EtcdState) string {
 	case m.Data.Unreadable != "":
 		return fmt.Sprintf("%v can't read its data (%s). %s", m.Self, m.Data.Unreadable,
 			adviceChoose)
+	case c.hasOddPasswords(m):
+		return fmt.Sprintf("%v has other passwords than the majority. %s", m.Self, adviceChoose)
+	case c.isMajority(m.agreesWith):
+		return ""
 	}
 	for _, other := range c.present {
-		outvotes := func(o *EtcdState) bool {
-			return difference(o, m) == "" && difference(o, other) != ""
-		}
-		if what := difference(m, other); what != "" && !c.isMajority(outvotes) {
+		if what := difference(m, other); what != "" {
 			return fmt.Sprintf("%v and %v have different %s, and no majority shows which of them "+
 				"is damaged. %s", m.Self, other.Self, what, adviceChoose)
 		}
 	}
-	if c.hasOddPasswords(m) {
-		return fmt.Sprintf("%v has other passwords than the majority. %s", m.Self, adviceChoose)
+	if m.isRestored() {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("no majority confirms the data of %v (%s). %s", m.Self,
+		strings.Join(c.dissent(m), "; "), adviceConfirm)
 }
 
 // hasOddPasswords reports whether a majority shares other hashes of passwords than m has. Without
 // such a majority a difference means nothing: each member of etcd 3.4 drew its own salts.
 func (c comparison) hasOddPasswords(m *EtcdState) bool {
-	differs := func(o *EtcdState) bool {
-		return o.Data.isRead() && overlapOf(m, o).tablesDiffer(m.Data.Passwords, o.Data.Passwords)
-	}
 	return slices.ContainsFunc(c.present, func(a *EtcdState) bool {
-		return differs(a) && c.isMajority(func(b *EtcdState) bool {
-			return differs(b) && a.Data.Passwords.Hash == b.Data.Passwords.Hash
+		return passwordsDiffer(m, a) && c.isMajority(func(b *EtcdState) bool {
+			return passwordsDiffer(m, b) && !passwordsDiffer(a, b)
 		})
 	})
 }
@@ -140,21 +133,12 @@ func (c comparison) objectToAlarm(m *EtcdState) string {
 	alarm, found := m.findAlarm(func(a kv.Alarm) bool {
 		return isCorrupt(a) && (!c.forced || EtcdID(a.Node) == m.Self.ID)
 	})
-	confirms := func(o *EtcdState) bool {
-		return overlapOf(m, o).keys.To >= m.Data.Revision && difference(m, o) == ""
-	}
-	advice := "Start all members, with this release"
-	switch {
-	case !found:
-		return ""
-	case c.voters == 1 || m.Self.Position.RestoredAt != 0: // copies of one file prove nothing
-		advice = "Use another member, or a snapshot from before the damage"
-	case c.isMajority(confirms):
+	if !found || c.voters > 1 && !m.isRestored() { // copies of one file prove nothing
 		return ""
 	}
 	return fmt.Sprintf("etcd has an alarm CORRUPT for member %x, and too few others confirm the "+
-		"data of %v. %s. To accept the data as it is, %s", uint64(alarm.Node), m.Self, advice,
-		adviceDisarm)
+		"data of %v. Use another member, or a snapshot from before the damage. To accept the data "+
+		"as it is, %s", uint64(alarm.Node), m.Self, adviceDisarm)
 }
 
 func (s *EtcdState) objectToFence() string {
@@ -182,7 +166,17 @@ func (s *EtcdState) findAlarm(matches func(kv.Alarm) bool) (_ kv.Alarm, found bo
 }
 
 // findings returns what an operator should know of a takeover from a source.
-func (c comparison) findings(source *EtcdState) (list []string) {
+func (c comparison) findings(source *EtcdState) []string {
+	list := c.dissent(source)
+	for _, a := range source.Data.Alarms {
+		list = append(list,
+			fmt.Sprintf("etcd's alarm %v for member %x stays behind", a.Kind, uint64(a.Node)))
+	}
+	return list
+}
+
+// dissent describes the voters that don't confirm all data of a source.
+func (c comparison) dissent(source *EtcdState) (list []string) {
 	add := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
 	for _, m := range c.present {
 		switch what := difference(source, m); {
@@ -193,14 +187,15 @@ func (c comparison) findings(source *EtcdState) (list []string) {
 			add("%v can't read its data, which is not used: %s", m.Self, m.Data.Unreadable)
 		case what != "":
 			add("%v is corrupt: its %s differ from the majority's, and are not used", m.Self, what)
-		case c.hasOddPasswords(m):
-			add("%v has other hashes of passwords than the majority; they are not used", m.Self)
-		case !overlapOf(source, m).hasKeys():
-			add("%v was not compared: it has no revision in common with the source", m.Self)
+		case passwordsDiffer(source, m):
+			add("%v has other hashes of passwords, which are not used. That is normal only for "+
+				"passwords that etcd 3.4 has set", m.Self)
+		case areComparable(source, m):
+		case m.isRestored():
+			add("%v was not compared: it has another snapshot", m.Self)
+		default:
+			add("%v was not compared: it has not caught up, see its log", m.Self)
 		}
-	}
-	for _, a := range source.Data.Alarms {
-		add("etcd's alarm %v for member %x stays behind", a.Kind, uint64(a.Node))
 	}
 	return list
 }

@@ -11,28 +11,28 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// describedMember is at index and revision 10, unless its traits say otherwise.
-func describedMember(self EtcdMember, traits []string, spans []EtcdSpan) *EtcdState {
-	d := &EtcdData{Revision: 10}
+// describedMember is at index 10, unless its traits say otherwise. One that lags has caught up.
+func describedMember(self EtcdMember, traits []string) *EtcdState {
+	self.Position.Index = 10
+	d := &EtcdData{At: self.Position}
 	s := &EtcdState{Self: self, Data: d}
-	s.Self.Position.Index = 10
-	damagedAt := kv.RevisionMax
 	alarm := func(node kv.NodeID, kind kv.AlarmKind) func() {
 		return func() { d.Alarms = []kv.Alarm{{Node: node, Kind: kind}} }
 	}
 	for _, trait := range traits {
 		map[string]func(){
 			"ok":         func() {},
-			"lags":       func() { s.Self.Position.Index, d.Revision = 8, 8 },
-			"compacted":  func() { d.Compacted = 9 },
+			"lags":       func() { s.Self.Position.Index = 8 },
+			"stuck":      func() { d.At.Index = 8 },
+			"far":        func() { d.Missed, d.At.Index = d.At, 8 },
+			"compacted":  func() { d.Compacted, d.Keys = 9, 9 },
 			"restored":   func() { s.Self.Position.RestoredAt = 1 },
-			"value":      func() { damagedAt = 2 },
-			"last-value": func() { damagedAt = 10 },
-			"lost-write": func() { d.Revision-- },
-			"lease":      func() { d.Leases.Hash++ },
-			"granted":    func() { d.Leases = EtcdTable{Hash: 7, Since: 9} },
-			"user":       func() { d.Users.Hash++ },
-			"salt":       func() { d.Passwords.Hash = uint64(self.ID) },
+			"value":      func() { d.Keys = uint64(self.ID) },
+			"lease":      func() { d.Leases.Rough++ },
+			"ttl":        func() { d.Leases.Exact++ },
+			"slow":       func() { d.Leases.TTLMin++ },
+			"user":       func() { d.Users++ },
+			"salt":       func() { d.Passwords = uint64(self.ID) },
 			"unreadable": func() { s.Data = &EtcdData{Unreadable: "page 7"} },
 			"reading":    func() { s.Data = &EtcdData{Reading: true} },
 			"0.3.0":      func() { s.Data = nil },
@@ -42,13 +42,6 @@ func describedMember(self EtcdMember, traits []string, spans []EtcdSpan) *EtcdSt
 			"fence":      alarm(kv.FenceMagic<<48, kv.AlarmCorrupt),
 		}[trait]()
 	}
-	for _, span := range spans {
-		hash := uint64(max(span.From, d.Compacted)<<8 | min(span.To, d.Revision))
-		if span.To >= damagedAt {
-			hash |= uint64(self.ID) << 16
-		}
-		d.Keys = append(d.Keys, EtcdKeys{span, hash})
-	}
 	return s
 }
 
@@ -56,6 +49,10 @@ func describedMember(self EtcdMember, traits []string, spans []EtcdSpan) *EtcdSt
 // the newest.
 func electAmong(text string) string {
 	text, forced := strings.CutPrefix(text, "forced ")
+	waited := absenceGrace
+	if rest, ok := strings.CutPrefix(text, "later "); ok {
+		text, waited = rest, catchUpGrace
+	}
 	described := strings.Split(text, ", ")
 	var members []EtcdMember
 	for i := range described {
@@ -68,16 +65,18 @@ func electAmong(text string) string {
 		for i, m := range members {
 			answers[m.Peer] = EtcdAnswer{Err: errors.New("down")}
 			if traits := strings.Fields(described[i]); !slices.Contains(traits, "down") {
-				answers[m.Peer] = EtcdAnswer{State: describedMember(m, traits, step.Spans)}
+				answers[m.Peer] = EtcdAnswer{State: describedMember(m, traits)}
 				answers[m.Peer].State.Members = members
 			}
 		}
 		e.Own = *answers["m1"].State
-		step = e.Next(round*wire.Instant(absenceGrace), answers)
+		step = e.Next(round*wire.Instant(waited), answers)
 	}
 	switch {
 	case step.Takeover != nil:
 		return fmt.Sprint("source ", step.Takeover.Findings)
+	case step.CatchUp != nil:
+		return fmt.Sprint("catch up with ", step.CatchUp)
 	case step.Stop != nil:
 		return fmt.Sprint("stop: ", step.Stop)
 	}
@@ -88,15 +87,28 @@ func TestComparison(t *testing.T) {
 	const second, third = "m2, which has the newest", "m3, which has the newest"
 	for _, test := range [][2]string{
 		{"ok, ok, ok", third},
-		{"granted, lags, lags", "source []"},
-		{"compacted, lags, down", "source [m2 at m2 was not compared"},
+		{"ok, lags, down", "source []"},
+		{"ok, lags slow ttl, down", "source []"},
+		{"restored, restored compacted", second},
 		{"salt, salt, salt", third},
 		{"restored, restored, restored lease", third},
 		{"ok, lags, reading", "m3 to read its data"},
 
+		{"lags stuck, ok, down", "catch up with m2"},
+		{"lags, lags, down", "catch up with m2"},
+		{"lags stuck, reading, down", "m2 to read its data"},
+		{"lags stuck, ok, 0.3.0", third},
+		{"ok, lags, lags stuck", "m3 to read its data"},
+		{"later ok, lags, lags stuck", "source [m3 at m3 was not compared"},
+		{"ok, lags, lags far", "source [m3 at m3 was not compared"},
+		{"ok, lags far, down", "no majority confirms"},
+		{"later ok, lags stuck, down", "no majority confirms"},
+		{"ok, lags unreadable, down", "no majority confirms"},
+		{"lags far, lags far, value", second},
+
 		{"ok, ok, value", second},
-		{"ok, ok, lost-write", second},
-		{"lost-write, ok, down", "different keys"},
+		{"ok, ok, ttl", second},
+		{"compacted, ok, down", "different keys"},
 		{"ok, ok, lease", second},
 		{"ok, ok, user", second},
 		{"restored, restored, restored value", second},
@@ -104,7 +116,7 @@ func TestComparison(t *testing.T) {
 		{"ok, lags, value", "source [m3 at m3 is corrupt: its keys"},
 		{"ok, lags, salt", "source [m3 at m3 has other hashes"},
 		{"ok, lags, unreadable", "source [m3 at m3 can't read"},
-		{"ok, lags, last-value", "no majority shows"},
+		{"value, lags, down", "no majority shows"},
 		{"ok, value, down", "no majority shows"},
 		{"ok, value, value", "no majority shows"},
 		{"lags, unreadable, down", "an operator: m2 at m2 can't read"},
@@ -112,7 +124,7 @@ func TestComparison(t *testing.T) {
 
 		{"alarm-2, alarm-2, alarm-2 value", second},
 		{"alarm-1, alarm-1, down", second},
-		{"alarm-1, lags, down", "too few others confirm"},
+		{"alarm-1, lags far, down", "no majority confirms"},
 		{"alarm-1 restored, alarm-1 restored", "too few others confirm"},
 		{"alarm-2", "stop: etcd has an alarm CORRUPT"},
 		{"forced alarm-1", "stop: etcd has an alarm CORRUPT"},
@@ -123,7 +135,8 @@ func TestComparison(t *testing.T) {
 		{"forced fence", "stop: etcd was fenced"},
 
 		{"ok, ok, 0.3.0", third},
-		{"ok, lags 0.3.0, down", "source [m2 at m2 was not compared"},
+		{"ok, lags 0.3.0, lags", "source [m2 at m2 was not compared"},
+		{"ok, lags 0.3.0, down", "no majority confirms"},
 		{"ok, 0.3.0, value", "no majority shows"},
 	} {
 		if got := electAmong(test[0]); !strings.Contains(got, test[1]) {
@@ -133,7 +146,7 @@ func TestComparison(t *testing.T) {
 }
 
 func TestAnAlarmNeedsASourceThatHasCompared(t *testing.T) {
-	e := Election{Own: *describedMember(EtcdMember{ID: 1}, []string{"alarm-2"}, nil)}
+	e := Election{Own: *describedMember(EtcdMember{ID: 1}, []string{"alarm-2"})}
 	members := []EtcdMember{e.Own.Self, {ID: 2, Peer: "m2", Position: e.Own.Self.Position}}
 	for _, compared := range []bool{false, true} {
 		decided := &Takeover{Source: 2, Members: members, Compared: compared}

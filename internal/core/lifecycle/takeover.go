@@ -16,13 +16,13 @@ import (
 // before its Machine. It is a Raft election with one term, in which restoring is the vote:
 //
 //  1. The members tell each other how far their logs go. The newest says who the voters are.
-//  2. They compare their data. The newest voter that passes is the source: see comparison. It
-//     restores its own data, and then answers with a Takeover.
+//  2. Each voter applies the newest log to its own database, and they compare the results. The
+//     newest that passes is the source: see comparison. It restores its result, and then answers
+//     with a Takeover.
 //  3. Each other voter restores the source's data, unless its own is newer or has changed.
 //  4. They found the cluster as any restored nodes do, which takes a majority. So there is only one
 //     cluster, and it has every entry that etcd has committed (Raft, section 5.4.1).
 type Election struct {
-	// Own must have the hashes of the last step's Spans.
 	Own EtcdState
 	// Forced is true if the operator has chosen this member, by --force-new-cluster.
 	Forced bool
@@ -31,14 +31,19 @@ type Election struct {
 	since     wire.Instant
 }
 
-// absenceGrace is how long a majority waits for the other voters.
-const absenceGrace = 10 * time.Second
+const (
+	// absenceGrace is how long a majority waits for the other voters to answer, and catchUpGrace
+	// for them to fetch the newest log.
+	absenceGrace = 10 * time.Second
+	catchUpGrace = 3 * absenceGrace
+)
 
 // ElectionStep is the result of a round. It has one of Takeover, Waiting and Stop.
 type ElectionStep struct {
-	// Ask has the addresses for the next round, and Spans what they are to hash.
-	Ask   []string
-	Spans []EtcdSpan
+	// Ask has the addresses for the next round.
+	Ask []string
+	// CatchUp may come with Waiting. Apply that member's log, and update Own.Data.
+	CatchUp *EtcdMember
 	// Takeover is to be prepared. Commit to it only if another round Confirms it.
 	Takeover *Takeover
 	// From is the address that has answered with Takeover, "" if this member is the source.
@@ -84,24 +89,37 @@ func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) Electio
 	}
 	suffices := len(c.present) > len(missing) && time.Duration(now-e.since) >= absenceGrace &&
 		newestVoter.Position.compare(newest.Self.Position) == 0 && e.areDown(missing, answers)
-	spans, late := c.spans()
 	switch {
 	case len(missing) > 0 && !suffices:
 		step.Waiting = explainMissing(missing, answers, newestVoter)
 	case len(c.present) == 0:
 		step.Waiting = "a list of members: etcd had only just joined. Empty the directory"
-	case late != nil:
-		step.Waiting = fmt.Sprintf("%v to read its data", late.Self)
 	default:
-		step = e.decide(t, c)
+		step = e.decide(now, t, c)
+		step.CatchUp = e.logToApply(t, c)
 	}
-	step.Ask, step.Spans = e.addresses(t.Members), spans
+	step.Ask = e.addresses(t.Members)
 	return step
+}
+
+// logToApply returns the newest voter, if this one has yet to catch up with it.
+func (e *Election) logToApply(t *Takeover, c comparison) *EtcdMember {
+	newest := c.present[0]
+	if !slices.Contains(c.present, &e.Own) || !e.Own.mustCatchUp(newest) ||
+		newest.Data.isReading() {
+		return nil
+	}
+	listed, _ := t.Member(newest.Self.ID) // it has the address at which the member has answered
+	return &listed
 }
 
 // decide is the step of a member that has all answers. After a refusal it goes on answering, so
 // that the others can say why too.
-func (e *Election) decide(t *Takeover, c comparison) ElectionStep {
+func (e *Election) decide(now wire.Instant, t *Takeover, c comparison) ElectionStep {
+	isPatient := time.Duration(now-e.since) < catchUpGrace || e.Own.mustCatchUp(c.present[0])
+	if late := c.late(isPatient); late != nil {
+		return ElectionStep{Waiting: fmt.Sprintf("%v to read its data", late.Self)}
+	}
 	switch source, refusal := c.choose(); {
 	case source == nil && len(t.Members) == 1:
 		return ElectionStep{Stop: errors.New(refusal)}
@@ -171,7 +189,7 @@ func (e *Election) areDown(voters []EtcdMember, answers map[string]EtcdAnswer) b
 	unstarted := 0
 	for _, m := range voters {
 		a := answers[m.Peer]
-		isReplaced := a.Founded && e.Own.Self.Position.RestoredAt != 0
+		isReplaced := a.Founded && e.Own.isRestored()
 		if a.Err == nil && !isReplaced || a.RunsEtcd {
 			return false
 		}

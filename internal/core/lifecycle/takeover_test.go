@@ -18,6 +18,7 @@ func TestElection(t *testing.T) {
 	state := func(id EtcdID, index uint64, more ...EtcdMember) EtcdAnswer {
 		members := append([]EtcdMember{at(1, 0), at(2, 0), at(3, 0)}, more...)
 		own := &EtcdState{Self: at(id, index), Members: members, Data: &EtcdData{}}
+		own.Data.At.Index = max(index, 5)
 		return EtcdAnswer{State: own}
 	}
 	decided := func(founded bool, members ...EtcdMember) EtcdAnswer {
@@ -34,7 +35,7 @@ func TestElection(t *testing.T) {
 		"a minority":     {down, down, "--force-new-cluster"},
 		"one restored":   {restored, down, "only one of the two was restored"},
 		"a node runs":    {state(2, 4), EtcdAnswer{Founded: true}, "runs in a cluster"},
-		"it lags":        {state(2, 6), down, "m2, which has the newest"},
+		"it lags":        {state(2, 6), down, "m1 to read its data"},
 		"etcd runs":      {state(2, 4), EtcdAnswer{Err: down.Err, RunsEtcd: true}, "unchanged"},
 		"a new voter":    {state(2, 6, at(4, 0)), state(3, 4), "m4 (it has not answered)"},
 		"it follows":     {decided(false, at(1, 5), at(2, 6)), down, "source 2"},

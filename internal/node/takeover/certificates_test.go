@@ -91,7 +91,7 @@ func TestAMemberWithAWrongCertificateIsNotCalledLost(t *testing.T) {
 		r := &rounds{start: &start{cfg: newConfig(t, "m2")}, began: time.Now()}
 		r.cfg.Cluster = c.Cluster
 		must(t, Options{AllowPlaintext: open}.Prepare(t.Context(), r.cfg))
-		r.own = &ownData{Dir: &etcddir.Dir{}}
+		r.own = newOwnData(&etcddir.Dir{})
 		r.own.State = lifecycle.EtcdState{Self: members[1], Members: members}
 		r.step.Ask = []string{c.AdvertisePeer}
 		if got := r.next(t.Context()).Waiting; !strings.Contains(got, "ALLOW_PLAINTEXT") ||

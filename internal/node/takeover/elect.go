@@ -45,15 +45,13 @@ func (s *start) elect(ctx context.Context, from *etcddir.Dir) error {
 	at := from.State.Self.Position
 	s.cfg.Logger.Info("found the data of etcd", "term", at.Term, "index", at.Index,
 		"entries_only_in_log", from.Unapplied(), "members", fmt.Sprint(from.State.Members))
-	r := &rounds{start: s, own: &ownData{Dir: from}}
+	r := &rounds{start: s, own: newOwnData(from)}
 	r.election.Forced = s.ForceNewCluster
 	listener, err := s.listen(r.own)
 	if err != nil {
 		return err
 	}
-	if r.isOwnStaged = r.own.examine(s.dir); !r.isOwnStaged {
-		s.cfg.Logger.Warn("can't read the data of etcd", "error", r.own.err)
-	}
+	r.examine()
 	r.began = time.Now()
 	if err := errors.Join(r.run(ctx), listener.Close()); err != nil {
 		return err
@@ -77,6 +75,12 @@ func (r *rounds) run(ctx context.Context) error {
 		if step.Stop != nil {
 			return step.Stop
 		}
+		if step.CatchUp != nil {
+			if err := r.catchUp(ctx, *step.CatchUp); err != nil {
+				r.say(err.Error())
+			}
+			continue
+		}
 		if step.Takeover == nil {
 			r.say(step.Waiting)
 			continue
@@ -97,11 +101,12 @@ func (r *rounds) run(ctx context.Context) error {
 }
 
 func (r *rounds) next(ctx context.Context) lifecycle.ElectionStep {
-	r.answers = r.askAll(ctx, r.step.Ask, question{Spans: r.step.Spans})
-	r.election.Own = *r.own.state(r.step.Spans)
+	r.answers = r.askAll(ctx, r.step.Ask)
+	r.election.Own = *r.own.state()
 	answers := map[string]lifecycle.EtcdAnswer{}
 	for address, a := range r.answers {
 		answers[address] = a.EtcdAnswer
+		r.own.admit(a)
 	}
 	r.step = r.election.Next(wire.Instant(time.Since(r.began)), answers)
 	return r.step

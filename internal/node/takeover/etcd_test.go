@@ -1,23 +1,17 @@
 package takeover
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/client/pkg/v3/types"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
-	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miruvor/miruvor/internal/backup/bolt"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/etcdwal"
 )
-
-func init() { wal.SegmentSizeBytes = 64 << 10 }
 
 // request is an entry in etcd's log.
 type request = pb.InternalRaftRequest
@@ -28,10 +22,7 @@ func put(key, value string) *request {
 
 // add returns the entry that adds a member.
 func add(id uint64, c *node.Config, learner bool) proto.Message {
-	m := membership.Member{ID: types.ID(id)}
-	m.Name, m.PeerURLs, m.IsLearner = c.Name, []string{"http://" + c.AdvertisePeer}, learner
-	context, _ := json.Marshal(m)
-	return &raftpb.ConfChange{NodeId: &id, Context: context}
+	return etcdwal.Add(id, c.Name, "http://"+c.AdvertisePeer, learner)
 }
 
 // writeEtcd writes the directory of a member that was killed before its database had any entry, or
@@ -44,20 +35,7 @@ func writeEtcd(t *testing.T, dir string, id uint64, log ...proto.Message) {
 		must(t, db.Begin("key"))
 		return db.Close()
 	}))
-	var entries []*raftpb.Entry
-	for i, message := range log {
-		data, _ := proto.Marshal(message)
-		entry := &raftpb.Entry{Term: new(uint64(2)), Index: new(uint64(i + 1)), Data: data}
-		if _, ok := message.(*raftpb.ConfChange); ok {
-			entry.Type = raftpb.EntryConfChange.Enum()
-		}
-		entries = append(entries, entry)
-	}
-	owner, _ := proto.Marshal(&pb.Metadata{NodeID: &id, ClusterID: new(uint64(7))})
-	files, err := wal.Create(nil, filepath.Join(dir, "member/wal"), owner)
-	must(t, err)
-	must(t, files.Save(&raftpb.HardState{Term: new(uint64(2))}, entries))
-	must(t, files.Close())
+	must(t, etcdwal.Write(dir, id, log...))
 }
 
 func must(t *testing.T, err error) {

@@ -1,8 +1,10 @@
 package takeover
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
@@ -12,35 +14,47 @@ import (
 // ownData is this member's data of etcd. The others ask about it while it is being read.
 type ownData struct {
 	*etcddir.Dir
-	// contents and err are set before isRead.
-	contents *etcddir.Contents
-	err      error
-	isRead   atomic.Bool
+	data atomic.Pointer[lifecycle.EtcdData]
+	// secret is that of this process, and admitted has the hash of each other member's, by its ID.
+	// See tailQuestion.
+	secret   string
+	admitted sync.Map
 }
 
-// examine stages the snapshot of the data, and reads it. It reports whether that has succeeded. If
-// not, the member can still take the data of another.
-func (o *ownData) examine(dir directory) bool {
-	o.err = dir.stageSnapshot(func(to *os.File) (err error) {
-		o.contents, err = o.Examine(to)
+func newOwnData(from *etcddir.Dir) *ownData {
+	o := &ownData{Dir: from, secret: rand.Text()}
+	o.data.Store(&lifecycle.EtcdData{Reading: true})
+	return o
+}
+
+// state returns a copy of the description.
+func (o *ownData) state() *lifecycle.EtcdState {
+	state := o.State
+	state.Data = new(*o.data.Load())
+	return &state
+}
+
+// miss notes that the member can't catch up with the log that ends at a position.
+func (o *ownData) miss(end lifecycle.EtcdPosition) {
+	data := o.state().Data
+	data.Missed = end
+	o.data.Store(data)
+}
+
+// examine stages the snapshot of the own data, and reads it. If that fails, the member can still
+// take the data of another.
+func (r *rounds) examine() {
+	r.own.data.Store(&lifecycle.EtcdData{Reading: true})
+	var data *lifecycle.EtcdData
+	err := r.dir.stageSnapshot(func(to *os.File) (err error) {
+		data, err = r.own.Examine(to, r.cfg.Timers.Settings().LeaseTTLMin())
 		return err
 	})
-	o.isRead.Store(true)
-	return o.err == nil
-}
-
-// state describes the data, with the hashes of some spans.
-func (o *ownData) state(spans []lifecycle.EtcdSpan) *lifecycle.EtcdState {
-	state := o.State
-	switch {
-	case !o.isRead.Load():
-		state.Data = &lifecycle.EtcdData{Reading: true}
-	case o.err != nil:
-		state.Data = &lifecycle.EtcdData{Unreadable: o.err.Error()}
-	default:
-		state.Data = o.contents.Data(spans)
+	if r.isOwnStaged = err == nil; err != nil {
+		r.cfg.Logger.Warn("can't read the data of etcd", "error", err)
+		data = &lifecycle.EtcdData{Unreadable: err.Error()}
 	}
-	return &state
+	r.own.data.Store(data)
 }
 
 // stageAnew deletes what is staged.

@@ -1,83 +1,114 @@
 package takeover
 
 import (
-	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/backup/etcddir"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 )
 
-func grant(lease int64) *request {
-	return &request{LeaseGrant: &pb.LeaseGrantRequest{ID: lease, TTL: 9000}}
+func grant(lease, ttl int64) *request {
+	return &request{LeaseGrant: &pb.LeaseGrantRequest{ID: lease, TTL: ttl}}
 }
 
 func addRole(name string) *request {
 	return &request{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: name}}
 }
 
-// electAt returns a member's step, once all have read their files and told their hashes.
-func electAt(t *testing.T, self *node.Config, all []*node.Config) (step lifecycle.ElectionStep) {
-	members := map[string]*ownData{}
-	for _, c := range all {
-		s := &start{cfg: c, dir: directory{path: c.Dir}}
-		from, err := s.openEtcd()
-		must(t, err)
-		own := &ownData{Dir: from}
-		own.examine(s.dir)
-		must(t, errors.Join(own.err, from.Close()))
-		members[c.AdvertisePeer] = own
-	}
-	for range 2 {
-		answers := map[string]lifecycle.EtcdAnswer{}
-		for address, m := range members {
-			answers[address] = lifecycle.EtcdAnswer{State: m.state(step.Spans)}
-		}
-		e := lifecycle.Election{Own: *answers[self.AdvertisePeer].State}
-		step = e.Next(0, answers)
-	}
-	return step
+// openRounds returns a member that has read its files.
+func openRounds(t *testing.T, c *node.Config) *rounds {
+	s := &start{cfg: c, dir: directory{path: c.Dir}}
+	from, err := s.openEtcd()
+	must(t, err)
+	t.Cleanup(func() { must(t, from.Close()) })
+	r := &rounds{start: s, own: newOwnData(from)}
+	r.examine()
+	return r
 }
 
-// The newest member has another entry, which stands for damage. The oldest lacks a compaction.
-func TestTheMajorityOutvotesTheNewest(t *testing.T) {
+// setDatabase gives a member the database that results from some entries. It has no index.
+func setDatabase(t *testing.T, c *node.Config, log ...proto.Message) {
+	other := newConfig(t, "other")
+	writeEtcd(t, other.Dir, 1, log...)
+	must(t, os.Rename(openRounds(t, other).dir.staged(snapshotFile),
+		etcddir.DatabaseIn(c.Dir+"/member")))
+}
+
+// electAmong runs rounds, in which no time passes, until one member is the source or refuses.
+func electAmong(t *testing.T, configs []*node.Config) (outcome string) {
+	var members []*rounds
+	for _, c := range configs {
+		r := openRounds(t, c)
+		listener, err := r.listen(r.own)
+		must(t, err)
+		defer func() { must(t, listener.Close()); must(t, c.Listener.Close()) }()
+		members = append(members, r)
+	}
+	for ctx := patient(t); ctx.Err() == nil; {
+		for _, r := range members {
+			r.began = time.Now()
+			r.next(ctx)
+		}
+		for _, r := range members {
+			switch step := r.step; {
+			case step.CatchUp != nil:
+				_ = r.catchUp(ctx, *step.CatchUp) // the next round repeats it
+			case step.Takeover != nil:
+				return fmt.Sprintf("%s is the source: %v", r.cfg.Name, step.Takeover.Findings)
+			case strings.HasPrefix(step.Waiting, "an operator"):
+				return step.Waiting
+			}
+		}
+	}
+	return "no decision"
+}
+
+// The last member has another database. Only its log has changes of each kind, and a compaction
+// beyond the others' revision.
+func TestMembersThatLagCheckTheNewest(t *testing.T) {
 	t.Parallel()
-	for what, test := range map[string]struct{ sound, damaged, later *request }{
-		"keys":   {put("k", "1000"), put("k", "9000"), grant(1)},
-		"leases": {grant(1), grant(2), addRole("r")},
-		"users":  {addRole("r"), addRole("s"), grant(1)},
+	for name, test := range map[string]struct {
+		members      uint64
+		others, last *request
+		want         string
+	}{
+		"sound":        {2, put("k", "1000"), put("k", "1000"), "m2 is the source: []"},
+		"a value":      {2, put("k", "1000"), put("k", "9000"), "different keys"},
+		"outvoted":     {3, put("k", "1000"), put("k", "9000"), "m2 is the source: [m3"},
+		"a lease":      {2, grant(1, 9000), grant(2, 9000), "different leases"},
+		"a short TTL":  {2, grant(1, 15), grant(1, 14), "different leases"},
+		"a raised TTL": {2, grant(1, 2), grant(1, 6), "m2 is the source: []"},
+		"a role":       {2, addRole("r"), addRole("s"), "different users"},
 	} {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
+		t.Run(name, func(t *testing.T) {
 			var configs []*node.Config
 			var log []proto.Message
-			for id := uint64(1); id <= 3; id++ {
-				c := newConfig(t, fmt.Sprint("m", id))
-				c.AdvertisePeer = c.Name + ":2380"
+			for id := uint64(1); id <= test.members; id++ {
+				c := withPort(t, newConfig(t, fmt.Sprint("m", id)))
+				c.Timers = timing.New(timing.Settings{Election: 4 * time.Second})
 				configs, log = append(configs, c), append(log, add(id, c, false))
 			}
-			log = append(log, put("a", "1"), put("gone", "1"),
-				&request{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("gone")}}, put("a", "2"))
-			changed := len(log)
-			log = append(log, test.sound)
-			writeEtcd(t, configs[0].Dir, 1, log...)
-			log = append(log, &request{Compaction: &pb.CompactionRequest{Revision: 5}}, test.later)
-			writeEtcd(t, configs[1].Dir, 2, log...)
-			log[changed] = test.damaged
-			writeEtcd(t, configs[2].Dir, 3, log...)
-
-			step := electAt(t, configs[1], configs)
-			if step.Takeover == nil {
-				t.Fatalf("it waits for %s", step.Waiting)
+			for i, c := range configs {
+				stored := test.others
+				if i == len(configs)-1 {
+					stored = test.last
+					log = append(log, put("a", "1"), put("a", "2"), grant(9, 60), addRole("late"),
+						&request{Compaction: &pb.CompactionRequest{Revision: 3}})
+				}
+				writeEtcd(t, c.Dir, uint64(i+1), log...)
+				setDatabase(t, c, stored)
 			}
-			if got := step.Takeover.Findings; len(got) != 1 || !strings.Contains(got[0], what) {
-				t.Errorf("the findings are %q", got)
+			if got := electAmong(t, configs); !strings.Contains(got, test.want) {
+				t.Errorf("got %q, want %q", got, test.want)
 			}
 		})
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
-// question asks for a chunk of the snapshot of the takeover with a token. Without a token it
-// asks for an answer, with the hashes of some spans.
+// question asks for a chunk of the snapshot of the takeover with a token, or for entries of
+// etcd's log. The zero question asks for an answer.
 type question struct {
-	Token  string               `json:"token,omitempty"`
-	Offset int64                `json:"offset,omitempty"`
-	Spans  []lifecycle.EtcdSpan `json:"spans,omitempty"`
+	Token  string        `json:"token,omitempty"`
+	Offset int64         `json:"offset,omitempty"`
+	Tail   *tailQuestion `json:"tail,omitempty"`
 }
 
 const (
@@ -29,7 +29,7 @@ const (
 	chunkAttempts = 5
 )
 
-var errFetch = errors.New("the snapshot")
+var errFetch = errors.New("the data")
 
 func (s *start) transportOptions() transport.Options {
 	c := s.cfg
@@ -40,8 +40,8 @@ func (s *start) transportOptions() transport.Options {
 	}
 }
 
-// listen answers questions on the peer port, until the result is closed. It sends no keys: only a
-// running node does, which knows whose certificates to trust.
+// listen answers questions on the peer port, until the result is closed. It sends no snapshot: only
+// a running node does, which knows whose certificates to trust.
 func (s *start) listen(own *ownData) (io.Closer, error) {
 	opts := s.transportOptions()
 	if s.cfg.Listener != nil {
@@ -52,11 +52,16 @@ func (s *start) listen(own *ownData) (io.Closer, error) {
 		if err := json.Unmarshal(asked, &q); err != nil || q.Token != "" {
 			return nil, errNoSnapshot
 		}
-		state := own.state(q.Spans)
+		if q.Tail != nil {
+			return own.answerTail(q.Tail)
+		}
+		state := own.state()
 		if state.Data.Unreadable != "" {
 			state.Data.Unreadable = "see its log" // the error may quote a key
 		}
-		return json.Marshal(lifecycle.EtcdAnswer{State: state})
+		return json.Marshal(answer{
+			EtcdAnswer: lifecycle.EtcdAnswer{State: state}, SecretHash: hashSecret(own.secret),
+		})
 	}
 	return transport.Listen(opts)
 }
@@ -67,14 +72,14 @@ func (s *start) ask(ctx context.Context, address string, q question) ([]byte, er
 }
 
 // askAll asks addresses in parallel.
-func (s *start) askAll(ctx context.Context, addresses []string, q question) map[string]answer {
+func (s *start) askAll(ctx context.Context, addresses []string) map[string]answer {
 	answers := map[string]answer{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		asking.Go(func() {
 			var a answer
-			data, err := s.ask(ctx, address, q)
+			data, err := s.ask(ctx, address, question{})
 			if err == nil {
 				err = json.Unmarshal(data, &a)
 			}
@@ -92,19 +97,29 @@ func (s *start) askAll(ctx context.Context, addresses []string, q question) map[
 // fetch copies the snapshot of which the node at an address has told. It returns errFetch if that
 // node does not send it.
 func (s *start) fetch(ctx context.Context, address string, told *answer, to io.Writer) error {
-	for offset, failures := int64(0), 0; offset < told.Bytes; {
-		chunk, err := s.ask(ctx, address, question{Token: told.Token, Offset: offset})
+	for offset := int64(0); offset < told.Bytes; {
+		chunk, err := s.askForChunk(ctx, address, question{Token: told.Token, Offset: offset})
 		if err != nil {
-			if failures++; failures == chunkAttempts {
-				return fmt.Errorf("%w from %s: %v", errFetch, address, err)
-			}
-			pause(ctx, roundPause)
-			continue
+			return err
 		}
 		if _, err := to.Write(chunk); err != nil {
 			return err
 		}
-		offset, failures = offset+int64(len(chunk)), 0
+		offset += int64(len(chunk))
 	}
 	return nil
+}
+
+// askForChunk returns errFetch after chunkAttempts.
+func (s *start) askForChunk(ctx context.Context, address string, q question) ([]byte, error) {
+	for attempt := 1; ; attempt++ {
+		chunk, err := s.ask(ctx, address, q)
+		if err == nil {
+			return chunk, nil
+		}
+		if attempt == chunkAttempts {
+			return nil, fmt.Errorf("%w from %s: %v", errFetch, address, err)
+		}
+		pause(ctx, roundPause)
+	}
 }

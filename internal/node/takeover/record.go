@@ -17,6 +17,8 @@ type answer struct {
 	Token    string `json:"token,omitempty"`
 	Checksum string `json:"checksum,omitempty"`
 	Bytes    int64  `json:"bytes,omitempty"`
+	// SecretHash comes with State. See tailQuestion.
+	SecretHash string `json:"secret_hash,omitempty"`
 }
 
 // record is the content of recordFile. The zero record is that of no takeover.

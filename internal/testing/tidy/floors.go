@@ -85,6 +85,7 @@ var floors = map[string]int{
 	"internal/cli/offline":       14, // commands that work on files
 	"internal/cli/ctl":           15, // commands that call a cluster
 	"internal/cli":               16, // the root command, start, etcd and demo
+	"internal/testing/etcdwal":   0,  // the log of a member of etcd
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
