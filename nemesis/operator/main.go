@@ -66,7 +66,7 @@ func parse() (*options, error) {
 	flag.Uint64Var(&o.seed, "seed", 1, "what set-ups and procedures are drawn from")
 	flag.IntVar(&o.parallel, "parallel", 4, "how many clusters run at once")
 	flag.BoolVar(&o.list, "list", false, "only print the scripts")
-	sample := flag.Bool("sample", false, "cover each feature and procedure, not each pair")
+	sample := flag.Bool("sample", false, "cover each feature and quick procedure, not each pair")
 	flag.Func("script", "run this line of -list instead of a plan; may be repeated",
 		func(text string) error {
 			s, err := parseScript(text)

@@ -28,6 +28,8 @@ type node struct {
 	settings             map[string]any
 	// program is the one that it was last started with.
 	program string
+	// args, unless nil, replace the command start and the settings.
+	args []string
 }
 
 // newPlainNode returns a node without the features of the set-up.
@@ -39,7 +41,11 @@ func (c *cluster) newPlainNode() *node {
 	n := &node{name: c.newName("n"), endpoint: "http://" + client, peer: peer}
 	n.settings = map[string]any{"name": n.name, "data": n.name, "client": client, "peer": peer}
 	n.Command = func() (*exec.Cmd, error) {
-		cmd := exec.Command(n.program, "start", "--config", c.configure(n))
+		args := n.args
+		if args == nil {
+			args = []string{"start", "--config", c.configure(n)}
+		}
+		cmd := exec.Command(n.program, args...)
 		cmd.Dir, cmd.Env = c.dir, []string{"TMPDIR=" + c.dir}
 		return cmd, nil
 	}

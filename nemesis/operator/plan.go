@@ -12,12 +12,21 @@ type goal struct {
 	// ofStep is for the step that comes next in a script.
 	ofStep   func(before script, next step) []string
 	stepsMax int
+	// omits names procedures.
+	omits []string
 }
 
 var (
-	everyPair   = goal{pairsOfSetup, pairsOfStep, 8}
-	everySingle = goal{setup.names, func(_ script, s step) []string { return []string{s.name} }, 4}
+	everyPair   = goal{pairsOfSetup, pairsOfStep, 8, nil}
+	everySingle = goal{setup.names, nameOfStep, 4, slowProcedures}
 )
+
+func nameOfStep(_ script, s step) []string { return []string{s.name} }
+
+func (g goal) stepsFor(s setup) []step {
+	isOmitted := func(s step) bool { return slices.Contains(g.omits, s.name) }
+	return slices.DeleteFunc(s.possibleSteps(), isOmitted)
+}
 
 // traits names the features that s has, and those that it lacks.
 func (s setup) traits() []string {
@@ -101,7 +110,7 @@ func (g goal) possible(setups []setup) coverage {
 	all := coverage{}
 	for _, s := range setups {
 		all.add(g.ofSetup(s))
-		steps := s.possibleSteps()
+		steps := g.stepsFor(s)
 		for _, first := range steps {
 			all.add(g.ofStep(script{setup: s}, first))
 			for _, second := range steps {
@@ -136,7 +145,7 @@ func (g goal) plan(seed uint64, setups []setup) (scripts []script) {
 
 // draw returns a script in which each step covers the most of what is open, and removes that.
 func (g goal) draw(rng *rand.Rand, features setup, open coverage) script {
-	s, steps := script{setup: features}, features.possibleSteps()
+	s, steps := script{setup: features}, g.stepsFor(features)
 	open.remove(g.ofSetup(features))
 	for len(s.steps) < g.stepsMax {
 		best, most := pick(rng, steps), 0

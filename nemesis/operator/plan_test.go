@@ -78,7 +78,8 @@ func TestSample(t *testing.T) {
 			t.Errorf("%v is read as %v, %v", s, parsed, err)
 		}
 	}
-	if !slices.Equal(features.names(), featureNames) || len(taken) != len(procedures) {
+	if !slices.Equal(features.names(), featureNames) ||
+		len(taken) != len(procedures)-len(slowProcedures) {
 		t.Errorf("a feature or a procedure is missing in %v", scripts)
 	}
 	for seed, same := range map[uint64]bool{1: true, 2: false} {

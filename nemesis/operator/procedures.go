@@ -29,4 +29,9 @@ var procedures = []procedure{
 	{"switch", 0, 0, (*cluster).switchOver, (*cluster).switchCarelessly},
 	{"fail-over", 0, 0, (*cluster).failOver, (*cluster).startStray},
 	{"start-over", 0, 0, (*cluster).startOver, nil},
+	{"abandon", 0, 0, (*cluster).abandonPromotion, nil},
+	{"take-over", 0, 0, (*cluster).takeOver, (*cluster).takeOverCarelessly},
 }
+
+// slowProcedures wait for timeouts of the program, so a sample leaves them out.
+var slowProcedures = []string{"abandon", "take-over"}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -22,7 +23,11 @@ func (c *cluster) switchOver() {
 	c.awaitPromotable()
 	c.check()
 	if c.rng.IntN(2) == 0 {
-		c.amidWrites(c.killAmidPromotion)
+		c.amidWrites(func() {
+			c.killAmidPromotion()
+			c.start(c.nodes...)
+			c.awaitReady(c.nodes...)
+		})
 	}
 	c.promote()
 	if c.rng.IntN(2) == 0 {
@@ -55,7 +60,7 @@ func (c *cluster) checkFenced() {
 	c.check()
 }
 
-// killAmidPromotion kills the standby as soon as the source is fenced, and starts it again.
+// killAmidPromotion kills the standby as soon as the source is fenced.
 func (c *cluster) killAmidPromotion() {
 	var command sync.WaitGroup
 	defer command.Wait()
@@ -73,8 +78,36 @@ func (c *cluster) killAmidPromotion() {
 		})
 	c.kill(c.nodes...)
 	terminal.cancel(nil)
-	c.start(c.nodes...)
-	c.awaitReady(c.nodes...)
+}
+
+// promotionMax is the deadline of a promotion.
+const promotionMax = 30 * time.Second
+
+// abandonPromotion goes on with the primary after the standby has died amid a promotion. The
+// standby comes back before the deadline or after it, and must not fence the primary again.
+func (c *cluster) abandonPromotion() {
+	c.addStandby()
+	c.atOther(c.killAmidPromotion)
+	c.run("alarm disarm")
+	c.write()
+	time.Sleep(pick(c.rng, []time.Duration{0, promotionMax}))
+	c.start(c.others...)
+	c.awaitReady(c.others...)
+	c.awaitCall("the end of the promotion", root, c.others,
+		func(ctx context.Context, client *httpclient.Client) error {
+			status, err := client.Status(ctx)
+			if err != nil {
+				return err
+			}
+			// The kill may have come too late to stop it.
+			f := status.Follow
+			if f == nil || f.CalledOff == "" && f.SourceFence != kv.SourceWritable {
+				return fmt.Errorf("the standby has %+v", f)
+			}
+			return nil
+		})
+	c.write()
+	c.dropOther()
 }
 
 // disarmFence does what a cron job for etcd's alarms does.
