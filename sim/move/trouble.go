@@ -33,6 +33,9 @@ var troubles = []procedure{
 	{"slow revision", (*world).slowDownWatches},
 	{"empty replacement", (*world).replaceByEmpty},
 	{"corrupt member", (*world).corruptMember},
+	{"stray member", (*world).startStray},
+	{"large delete", (*world).deleteMany},
+	{"takeover", (*world).takeOverCorrupt},
 }
 
 // trouble is what is wrong with the source of a cluster.
@@ -46,6 +49,9 @@ type trouble struct {
 	replaced bool
 	// isCorrupt raises an alarm for a member.
 	isCorrupt bool
+	// watches counts the follower's, and guard is the last one of a recorded source.
+	watches int
+	guard   follow.Guard
 }
 
 // troubled is a source with the trouble of its cluster.
@@ -57,6 +63,9 @@ type troubled struct {
 func (s troubled) Head(ctx context.Context, at kv.Revision) (follow.Head, error) {
 	head, err := s.source.Head(ctx, at)
 	_, adopts := s.guard.(follow.Unrecorded)
+	if !adopts {
+		s.from.trouble.guard = s.guard
+	}
 	head.Replaced = s.from.trouble.replaced && !adopts
 	return head, err
 }
@@ -72,6 +81,7 @@ func (s troubled) Snapshot(
 }
 
 func (s troubled) Watch(ctx context.Context, from kv.Revision) (follow.Stream, error) {
+	s.from.trouble.watches++
 	stream, err := s.source.Watch(ctx, from)
 	return lateStream{stream, s.w, s.w.now + s.from.trouble.delay}, err
 }
