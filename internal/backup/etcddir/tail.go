@@ -81,7 +81,7 @@ func (l *raftLog) readOlder(index uint64) (_ []*raftpb.Entry, err error) {
 	}
 	_, _, entries, err := readAfter(l.dir, start)
 	if err != nil && !errors.Is(err, wal.ErrSnapshotNotFound) {
-		return nil, err
+		return nil, fmt.Errorf("it no longer has all entries after %d (%w)", index, err)
 	}
 	for _, s := range l.snapshots {
 		if n := s.GetIndex() - index; s.GetIndex() > index &&
