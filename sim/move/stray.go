@@ -9,16 +9,22 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// startStray lets a member of the source come up empty and alone. For a while the others are
-// down, and clients write to it.
+// startStray lets a member of the source come up empty and alone, with the cluster's ID. For a
+// while the others are down, and clients write to it.
 func (w *world) startStray(c *cluster) {
 	own, stray, judge := w.primary, w.found("stray", 1, nil), etcdclient.NewJudge(3)
-	stray.id = own.id // clients still see two IDs if only one of the two is a tenant
+	for stray.tenant != own.tenant { // a tenant shows another ID than its cluster
+		stray.halt()
+		stray = w.found("stray", 1, nil)
+	}
+	stray.id = own.id
 	c.useEndpoints(judge, stray, own, own)
 	c.useEndpoints(judge, stray, nil, nil)
 	stray.putAll([]byte("bad"))
 	stray.putAll([]byte("bad"))
-	c.useEndpoints(judge, stray, nil, nil)
+	if c.useEndpoints(judge, stray, nil, nil); c.source != own {
+		w.failf("the stray is taken for the source")
+	}
 	own.putAll([]byte("new"))
 	c.useEndpoints(judge, stray, own, own)
 	if got := c.readAll()[0].Value; string(got) != "new" {
