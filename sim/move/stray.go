@@ -18,7 +18,6 @@ func (w *world) startStray(c *cluster) {
 		stray = w.found("stray", 1, nil)
 	}
 	stray.id = own.id
-	c.useEndpoints(judge, stray, own, own)
 	c.useEndpoints(judge, stray, nil, nil)
 	stray.putAll([]byte("bad"))
 	stray.putAll([]byte("bad"))
