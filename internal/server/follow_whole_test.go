@@ -26,6 +26,12 @@ func (h tenantHost) standBy(c *cluster) tenantHost {
 
 // claim makes a tenant of the prefix /name/, which has a key and a user of that name.
 func (h tenantHost) claim(name string) {
+	h.root.put("/" + name + "/old")
+	h.claimAsItIs(name)
+}
+
+// claimAsItIs is claim without the key.
+func (h tenantHost) claimAsItIs(name string) {
 	var role kvjson.Role
 	var user kvjson.User
 	var tenant kvjson.TenantRequest
@@ -35,7 +41,6 @@ func (h tenantHost) claim(name string) {
 	decode(&role, `{"name":%q,"permissions":[{"prefix":"/%[1]s/","access":"readwrite"}]}`)
 	decode(&user, `{"name":%q,"roles":[%[1]q],"password":"`+hostPassword+`"}`)
 	decode(&tenant, `{"name":%q,"prefix":"/%[1]s/"}`)
-	h.root.put("/" + name + "/old")
 	must(h.root.PutRole(h.t.Context(), role))
 	must(h.root.PutUser(h.t.Context(), user))
 	must(h.root.CreateTenant(h.t.Context(), tenant))
