@@ -42,6 +42,8 @@ type channel struct {
 	// has answered since the probe, as it can behind a proxy.
 	highest  kv.Highest
 	switched atomic.Bool
+	// users is the last answer of an etcd.
+	users atomic.Pointer[usersAnswer]
 }
 
 type channelKey struct{}

@@ -78,7 +78,9 @@ func (c *Client) LeaseTimeToLive(ctx context.Context, id kv.LeaseID, keys bool) 
 func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 	return call(ctx, c, longRead,
 		func(ctx context.Context, to *grpc.ClientConn) (kv.LeaseList, error) {
-			resp, err := listLeases(ctx, to)
+			resp, err := askCurrent(ctx, to, func() (*pb.LeaseLeasesResponse, error) {
+				return pb.NewLeaseClient(to).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+			})
 			list := kv.LeaseList{Revision: revisionOf(resp.GetHeader())}
 			for _, l := range resp.GetLeases() {
 				list.IDs = append(list.IDs, kv.LeaseID(l.ID))
@@ -91,9 +93,11 @@ func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 // listTries bounds how often leases or users are listed for one answer.
 const listTries = 5
 
-// listLeases returns the list of a member that is current. A proxy spreads calls over members, so
+// askCurrent returns the answer of a member that is current. A proxy spreads calls over members, so
 // each try waits for more of them.
-func listLeases(ctx context.Context, conn *grpc.ClientConn) (*pb.LeaseLeasesResponse, error) {
+func askCurrent[R interface{ GetHeader() *pb.ResponseHeader }](
+	ctx context.Context, conn *grpc.ClientConn, ask func() (R, error),
+) (none R, _ error) {
 	current, reads := map[uint64]bool{}, 1
 	if channelOf(ctx).proxied {
 		reads = 3 // the usual number of members
@@ -102,16 +106,16 @@ func listLeases(ctx context.Context, conn *grpc.ClientConn) (*pb.LeaseLeasesResp
 		for range reads << try {
 			member, err := awaitApplied(ctx, conn)
 			if err != nil {
-				return nil, err
+				return none, err
 			}
 			current[member] = true
 		}
-		resp, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
-		if err != nil || current[resp.Header.GetMemberId()] {
+		resp, err := ask()
+		if err != nil || current[resp.GetHeader().GetMemberId()] {
 			return resp, err
 		}
 	}
-	return nil, errors.New("the member that lists the leases answers no reads")
+	return none, errors.New("the member that has answered serves no reads")
 }
 
 // awaitApplied returns a member's ID once it has applied all that is committed. etcd answers some

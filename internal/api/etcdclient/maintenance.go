@@ -13,11 +13,6 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
-// Alarms implements follow.Source.
-func (c *Client) Alarms(ctx context.Context) ([]kv.Alarm, error) {
-	return c.alarm(ctx, pb.AlarmRequest_GET, kv.Alarm{})
-}
-
 // RaiseAlarm implements follow.Source.
 func (c *Client) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
 	raised, err := c.alarm(ctx, pb.AlarmRequest_ACTIVATE, a)
@@ -36,9 +31,13 @@ func (c *Client) alarm(
 	resp, err := invoke[pb.AlarmResponse](ctx, c, quickRead, "Maintenance/Alarm",
 		&pb.AlarmRequest{Action: action, MemberID: uint64(a.Node), Alarm: pb.AlarmType(a.Kind)})
 	for _, a := range resp.GetAlarms() {
-		list = append(list, kv.Alarm{Node: kv.NodeID(a.MemberID), Kind: kv.AlarmKind(a.Alarm)})
+		list = append(list, alarmOf(a))
 	}
 	return list, err
+}
+
+func alarmOf(a *pb.AlarmMember) kv.Alarm {
+	return kv.Alarm{Node: kv.NodeID(a.MemberID), Kind: kv.AlarmKind(a.Alarm)}
 }
 
 // temporary is a file that Close deletes.

@@ -3,6 +3,7 @@ package etcdclient
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -21,6 +22,8 @@ type probe struct {
 	node    uint64
 	members []uint64
 	proxied bool
+	// isEtcd means that its member ID is a hash. Miruvor numbers its nodes.
+	isEtcd bool
 	// loop says how it leads back to the follower, conflict why it lacks the follower's history.
 	loop, conflict string
 	// continues means that the last survey has accepted the same socket.
@@ -33,6 +36,7 @@ func (ch *channel) identify(ctx context.Context, want follow.Identity, own *foll
 		return // a read of keys would come back to this client
 	}
 	resp, err := ch.read(ctx, headRequest(0))
+	ch.isEtcd = resp.GetHeader().GetMemberId() > math.MaxUint32
 	if ch.Head, ch.err = headOf(resp), err; ch.err == nil {
 		ch.err = ch.readMembers(ctx)
 	}

@@ -21,20 +21,28 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Users implements follow.Source. It lists them again if they have changed meanwhile.
-func (c *Client) Users(ctx context.Context, known *auth.Tables) (listed *auth.Tables, _ error) {
+// askUsers lists the users and roles unless they have the known revision, and again if they have
+// changed meanwhile.
+func (c *Client) askUsers(ctx context.Context, known *auth.Tables) (*usersAnswer, error) {
+	a := &usersAnswer{tables: &auth.Tables{Revision: known.Revision, Enabled: known.Enabled}}
 	for range listTries {
 		t, err := c.authStatus(ctx)
-		if err != nil || t.Revision == known.Revision && t.Enabled == known.Enabled {
-			return known, err
+		if t.Revision > 0 {
+			a.questions++
 		}
-		if listed, err = c.listAll(ctx, t); err != nil || listed.Revision == 0 {
-			return listed, err
+		if err != nil || t.Revision == a.tables.Revision && t.Enabled == a.tables.Enabled {
+			return a, err
 		}
-		known = listed
+		if a.tables, err = c.listAll(ctx, t); err != nil {
+			return nil, err
+		}
+		a.listed, a.questions = true, a.questions+int64(2+len(t.Users)+len(t.Roles))
+		if t.Revision == 0 {
+			break
+		}
 	}
-	listed.Revision = 0 // they are of no single one
-	return listed, nil
+	a.tables.Revision = 0 // they are of no single one
+	return a, nil
 }
 
 // listAll adds the users and roles to t.
