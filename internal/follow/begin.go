@@ -118,7 +118,7 @@ func (s *Store) applySetting(ctx context.Context) error {
 func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	stays := r.letsStay(s.cfg.Endpoints)
 	other, failure := s.meet(ctx, r, Address{Endpoints: s.cfg.Endpoints})
-	refuses := errors.Is(failure, kv.ErrNotReady)
+	refuses := errors.Is(failure, ErrDenied)
 	next := *r
 	switch {
 	case failure == nil && other.succeeds(r, s.layout().RestoredAt, !stays):

@@ -83,7 +83,7 @@ type Source interface {
 	Head(ctx context.Context, at kv.Revision) (Head, error)
 	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	// Peek is Range at the first endpoint that answers, whatever it leads to. If none does, and one
-	// denies access, it returns kv.ErrNotReady.
+	// refuses the user or a certificate, it returns ErrDenied.
 	Peek(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error)
 	Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error)

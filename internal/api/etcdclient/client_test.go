@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -78,6 +79,19 @@ func TestTxnWhenTheFirstMemberFails(t *testing.T) {
 		_, err := c.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{test.op}})
 		if !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", name, err, test.want)
+		}
+	}
+}
+
+func TestPeekTellsARefusal(t *testing.T) {
+	for answer, want := range map[error]bool{
+		rpctypes.ErrGRPCPermissionDenied:                                      true,
+		status.Error(codes.Unavailable, "remote error: tls: bad certificate"): true,
+		status.Error(codes.NotFound, "no tenant"):                             false,
+	} {
+		_, err := connect(t, answers{"Range": answer}, nil).Peek(t.Context(), kv.RangeRequest{})
+		if errors.Is(err, follow.ErrDenied) != want {
+			t.Errorf("for %v: %v", answer, err)
 		}
 	}
 }

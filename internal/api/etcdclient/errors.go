@@ -51,11 +51,8 @@ func needsSignIn(err error, hasToken bool) bool {
 		!hasToken && is(err, rpctypes.ErrGRPCPermissionDenied))
 }
 
-// deniesAccess reports whether an error of translate is from a member that runs, and needs another
-// user or other settings of TLS.
-func deniesAccess(err error) bool {
-	return errors.Is(err, kv.ErrNotReady) || strings.Contains(err.Error(), "tls: ")
-}
+// errTLS is from a member that runs, and needs other settings of TLS. Calls try the next member.
+var errTLS = kv.Because(kv.ErrNoLeader, "the TLS handshake has failed")
 
 // isTooLarge reports whether gRPC has refused to send or to receive a message.
 func isTooLarge(err error) bool {
@@ -73,6 +70,9 @@ func translate(endpoint string, err error, isWrite bool) error {
 		err, isWrite = local.error, false
 	}
 	sentinel, text := kv.ErrNoLeader, status.Convert(err).Message()
+	if strings.Contains(text, "tls: ") { // gRPC passes on only the text
+		sentinel = errTLS
+	}
 	switch {
 	case needsSignIn(err, false) || is(err, rpctypes.ErrGRPCAuthFailed):
 		sentinel = follow.ErrDenied

@@ -64,8 +64,8 @@ func (c *Client) Peek(ctx context.Context, req kv.RangeRequest) (_ kv.RangeRespo
 		if resp, err = try(ctx, unchecked, quickRead, read); err == nil {
 			return *rangeResponse(&req, resp), nil
 		}
-		if deniesAccess(err) {
-			refusal = kv.Because(kv.ErrNotReady, "%v", err)
+		if errors.Is(err, follow.ErrDenied) || errors.Is(err, errTLS) {
+			refusal = kv.Because(follow.ErrDenied, "%v", err)
 		}
 	}
 	return kv.RangeResponse{}, cmp.Or(refusal, err)
