@@ -52,6 +52,9 @@ func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err 
 
 // addRevision adds all events of one revision, and replays the batch when it is full.
 func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
+	if err := checkSizes(events); err != nil {
+		return errors.Join(err, s.flush(ctx))
+	}
 	rev, writes := events[0].KV.ModRevision, writesOf(events)
 	if s.link.record.Mode == wire.ModeFollowing && len(firstPart(writes)) < len(writes) {
 		return s.replayLarge(ctx, rev, writes)

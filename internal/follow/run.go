@@ -80,6 +80,8 @@ type driver struct {
 	// inDoubt means that a replayed change may be of another history: see resolve.
 	inDoubt bool
 	retries retries
+	// oversized is nil unless the source has a version that stops each session.
+	oversized *oversized
 }
 
 func (s *Store) drive(ctx context.Context) {

@@ -41,7 +41,7 @@ func (d *driver) runSession(ctx context.Context, r *record) error {
 	head, err := s.connect(ctx)
 	var work time.Duration
 	if began := s.cfg.Runtime.Now(); err == nil {
-		err = s.run(ctx, head)
+		err = s.noteOversized(s.run(ctx, head), head)
 		work = s.since(began)
 	}
 	s.planRetry(err, work)
@@ -50,6 +50,9 @@ func (d *driver) runSession(ctx context.Context, r *record) error {
 
 func (s *session) run(ctx context.Context, head Head) error {
 	r, err := s.link.record, s.checkSource(ctx, head)
+	if err == nil {
+		err = s.checkOversized(ctx, head)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -282,7 +285,7 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 			}
 			break
 		}
-		if err := cmp.Or(s.checkResponse(ctx, &resp), checkSizes(resp.Events)); err != nil {
+		if err := s.checkResponse(ctx, &resp); err != nil {
 			return err
 		}
 		if err := s.awaitClaims(ctx, resp.Events); err != nil {
@@ -293,20 +296,6 @@ func (s *session) receive(ctx context.Context, wait time.Duration) (failure erro
 		}
 	}
 	return s.flush(ctx)
-}
-
-// checkSizes refuses a version that no request could read, and no backup hold.
-func checkSizes(events []kv.Event) error {
-	keyBytesMax := kv.DefaultLimits.KeyBytesMax
-	for _, e := range events {
-		if v := e.KV; len(v.Key) > keyBytesMax || len(v.Value) > kv.ValueBytesMax {
-			return kv.Invalid("the source has a key of %d bytes with a value of %d at revision "+
-				"%d: %.100q. The limits are %d and %d. Delete it there, and compact at a later "+
-				"revision", len(v.Key), len(v.Value), int64(v.ModRevision), v.Key, keyBytesMax,
-				kv.ValueBytesMax)
-		}
-	}
-	return nil
 }
 
 // keepUp takes note of a promotion that was asked for or called off. It returns errSuperseded if
@@ -324,20 +313,29 @@ func (s *session) keepUp(ctx context.Context) error {
 	return errors.Join(err, ctx.Err())
 }
 
-// mirrorFloor compacts as far as the source has. No call of etcd tells that, so it bisects.
+// mirrorFloor compacts as far as the source has.
 func (s *session) mirrorFloor(ctx context.Context) error {
-	low, high := s.floor, s.position
+	floor, err := s.link.oldestIn(ctx, s.floor, s.position)
+	if err != nil {
+		return err
+	}
+	return s.compact(ctx, floor)
+}
+
+// oldestIn returns the first revision from low on that the source has not compacted, at most high.
+// No call of etcd tells that, so it bisects.
+func (l link) oldestIn(ctx context.Context, low, high kv.Revision) (kv.Revision, error) {
 	for at := low; low < high; at = low + (high-low)/2 {
-		switch _, err := s.link.Head(ctx, at); {
+		switch _, err := l.Head(ctx, at); {
 		case errors.Is(err, kv.ErrCompacted):
 			low = at + 1
 		case err != nil:
-			return err
+			return 0, err
 		default:
 			high = at
 		}
 	}
-	return s.compact(ctx, low)
+	return low, nil
 }
 
 func (s *session) compact(ctx context.Context, floor kv.Revision) error {

@@ -111,7 +111,7 @@ func (l link) takePasswords(ctx context.Context, own *ownUsers) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{})
+	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{AnySize: true})
 	if err = l.confirm(ctx, err); err == nil {
 		_, err = l.admitUsers(ctx, own, &sum.Tables)
 	}

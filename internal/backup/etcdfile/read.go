@@ -1,6 +1,7 @@
 package etcdfile
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -26,6 +27,8 @@ type Sink struct {
 	// Progress is called periodically with the number of bytes done, up to the size of
 	// the file.
 	Progress func(bytes int64)
+	// AnySize omits Version.CheckSize, for a caller that stores no versions.
+	AnySize bool
 }
 
 // HeadBytes is the number of bytes that Begins needs.
@@ -231,8 +234,8 @@ func (r *reader) versions() error {
 				return r.corrupt("the revisions of %.100q at %v contradict each other", v.Key, rev)
 			}
 		}
-		if err := r.checkSize(&v); err != nil {
-			return err
+		if err := v.CheckSize(); err != nil && !r.sink.AnySize {
+			return fmt.Errorf("%s has %w, and take another snapshot", r.name, err)
 		}
 		if r.summary.Versions++; r.summary.Versions%versionsPerReport == 0 {
 			r.progress(r.summary.Bytes + r.read)
@@ -251,14 +254,26 @@ func (r *reader) versions() error {
 	return err
 }
 
-// checkSize refuses a version that nobody could read after a restore.
-func (r *reader) checkSize(v *Version) error {
-	keyBytesMax := kv.DefaultLimits.KeyBytesMax
-	if len(v.Key) <= keyBytesMax && len(v.Value) <= kv.ValueBytesMax {
+// SizeError is a kv.ErrInvalid about a version that no request could read, and no backup hold.
+type SizeError struct {
+	Key        []byte
+	Revision   kv.Revision
+	Deleted    bool
+	valueBytes int
+}
+
+func (e *SizeError) Error() string {
+	return fmt.Sprintf("a key of %d bytes with a value of %d at revision %d: %.100q. The limits "+
+		"are %d and %d. Delete or shorten it in etcd, then compact at a later revision", len(e.Key),
+		e.valueBytes, int64(e.Revision), e.Key, kv.DefaultLimits.KeyBytesMax, kv.ValueBytesMax)
+}
+
+func (*SizeError) Unwrap() error { return kv.ErrInvalid }
+
+// CheckSize returns nil or a *SizeError, which owns its key.
+func (v *Version) CheckSize() error {
+	if len(v.Key) <= kv.DefaultLimits.KeyBytesMax && len(v.Value) <= kv.ValueBytesMax {
 		return nil
 	}
-	return kv.Invalid("%s has a key of %d bytes with a value of %d at revision %d: %.100q. The "+
-		"limits are %d and %d. Delete or shorten it in etcd, compact at a later revision, and "+
-		"take another snapshot", r.name, len(v.Key), len(v.Value), int64(v.ModRevision), v.Key,
-		keyBytesMax, kv.ValueBytesMax)
+	return &SizeError{bytes.Clone(v.Key), v.ModRevision, v.Deleted, len(v.Value)}
 }
