@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 )
 
 // blockBytes is the size of the blocks that a disk writes whole or not at all.
@@ -52,7 +54,7 @@ func crashImage(fs *vfs.MemFS, dir string, percent int, rng *rand.Rand) (*vfs.Me
 			return nil, err
 		}
 	}
-	return image, errors.Join(syncDir(image, dir), syncDir(image, ""))
+	return image, errors.Join(fsync.Dir(image, dir), fsync.Dir(image, ""))
 }
 
 // namesIn are the files of a directory in either of two file systems, sorted.
@@ -103,14 +105,6 @@ func writeFile(fs vfs.FS, path string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // batchMagic begins each batch of the raft log, at a multiple of 8 bytes
 // (docs/internals/disk-format.md); its header takes 32.
 const (
@@ -152,7 +146,7 @@ func tornImage(fs *vfs.MemFS, dir string, rng *rand.Rand) (*vfs.MemFS, Rare, err
 			return nil, NoRare, err
 		}
 	}
-	return image, where, syncDir(image, dir)
+	return image, where, fsync.Dir(image, dir)
 }
 
 // tornFile returns a file with a torn write, and where it was torn.

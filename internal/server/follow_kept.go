@@ -14,11 +14,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 )
 
 // keptFiles are a node's snapshots of keys that a follower has replaced:
@@ -165,7 +168,7 @@ func (k *keptFiles) finish(part string, kind keptKind, rev kv.Revision) (_ strin
 	defer k.mu.Unlock()
 	defer k.list()
 	earlier, path := k.like(kind), k.freePath(kind, rev)
-	if err := errors.Join(os.Rename(part, path), syncDir(k.dir)); err != nil {
+	if err := errors.Join(os.Rename(part, path), fsync.Dir(vfs.Default, k.dir)); err != nil {
 		return "", err
 	}
 	for ; kind.keep == follow.KeepRecent && len(earlier) >= keptRecentMax; earlier = earlier[1:] {
@@ -210,12 +213,4 @@ func writeSnapshot(
 	options := etcdfile.Options{Temp: filepath.Dir(file.Name()), Owner: owner}
 	sum, err := etcdfile.Write(ctx, t, tables, file, options)
 	return sum.Revision, err
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

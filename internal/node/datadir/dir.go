@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
@@ -134,11 +135,10 @@ func (d *Dir) make() error {
 
 // Sync makes the names in a directory survive a crash.
 func (d *Dir) Sync(path string) error {
-	f, err := d.FS.OpenDir(path)
-	if err != nil {
+	if err := fsync.Dir(d.FS, path); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return nil
 }
 
 // Has reports whether a part of the directory has files in it. A part that can't be listed is an

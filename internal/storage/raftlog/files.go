@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/storage/directio"
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
@@ -57,7 +58,7 @@ func (f *files) makeDir() error {
 	if err := fs.MkdirAll(f.opts.Dir, 0o700); err != nil {
 		return fmt.Errorf("make raft log directory: %w", err)
 	}
-	return syncDir(fs, fs.PathDir(f.opts.Dir))
+	return fsync.Dir(fs, fs.PathDir(f.opts.Dir))
 }
 
 // rotate syncs the head and starts the next segment, large enough for a batch of
@@ -121,7 +122,7 @@ func (f *files) begin(h segmentHeader, batchBytes int64) error {
 	if err := f.opts.FS.Rename(spare, s.path); err != nil {
 		return fmt.Errorf("name raft log segment %d: %w", h.id, err)
 	}
-	return syncDir(f.opts.FS, f.opts.Dir)
+	return fsync.Dir(f.opts.FS, f.opts.Dir)
 }
 
 // openSpare opens a spare file for s, or creates a new one.

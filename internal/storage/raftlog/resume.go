@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
@@ -32,7 +33,7 @@ func (f *files) resume(synced int64, clean bool) error {
 		return fmt.Errorf("reopen raft log %s: %w", head.path, err)
 	}
 	f.synced = head.end
-	if err := syncDir(f.opts.FS, f.opts.Dir); err != nil {
+	if err := fsync.Dir(f.opts.FS, f.opts.Dir); err != nil {
 		return err
 	}
 	if err := f.markAgain(); err != nil {

@@ -139,16 +139,3 @@ func parseName(name, suffix string) (uint64, bool) {
 	id, err := strconv.ParseUint(digits, 10, 64)
 	return id, err == nil && id > 0 && fmt.Sprintf("%010d", id) == digits
 }
-
-// syncDir makes the names in a directory durable.
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("open directory %s: %w", dir, err)
-	}
-	if err := d.Sync(); err != nil {
-		_ = d.Close()
-		return fmt.Errorf("sync directory %s: %w", dir, err)
-	}
-	return d.Close()
-}

@@ -88,6 +88,7 @@ var floors = map[string]int{
 	"internal/testing/etcdwal":   0,  // the log of a member of etcd
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
+	"internal/storage/fsync":     0,  // makes the names in a directory durable
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
 	"internal/testing/processes": 0,  // processes of tests
 	"internal/net/portmux":       0,  // protocols that share a port

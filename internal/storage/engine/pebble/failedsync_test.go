@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -147,8 +148,8 @@ func TestRewrittenLedgerStays(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	noErr(t, disk.MkdirAll(testDir, 0o700))
 	l, err := readLedger(disk, testDir)
-	noErr(t, errors.Join(err, l.add(7, tableSum{100, 1, 2}), l.sync(), syncDir(disk, testDir),
-		syncDir(disk, "")))
+	noErr(t, errors.Join(err, l.add(7, tableSum{100, 1, 2}), l.sync(), fsync.Dir(disk, testDir),
+		fsync.Dir(disk, "")))
 	l, err = readLedger(disk, testDir)
 	noErr(t, errors.Join(err, l.rewrite(map[uint64]tableSum{8: {100, 1, 2}})))
 	l, err = readLedger(disk.CrashClone(vfs.CrashCloneCfg{}), testDir)

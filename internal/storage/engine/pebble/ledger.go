@@ -13,6 +13,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/storage/fsync"
 )
 
 // A block of a table has a checksum, but nothing says which table it belongs to: two
@@ -191,15 +193,6 @@ func (l *ledger) replace(lines []byte) error {
 	return err
 }
 
-// syncDir makes the names in a directory durable.
-func syncDir(files vfs.FS, dir string) error {
-	d, err := files.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // rewrite replaces the ledger durably by one with these tables and those added
 // meanwhile. It is called once.
 func (l *ledger) rewrite(sums map[uint64]tableSum) error {
@@ -215,7 +208,7 @@ func (l *ledger) rewrite(sums map[uint64]tableSum) error {
 		err = l.replace(linesOf(sums))
 	}
 	if err == nil {
-		err = syncDir(l.fs, l.fs.PathDir(l.path)) // or a new table could be met by the old one
+		err = fsync.Dir(l.fs, l.fs.PathDir(l.path)) // or a new table could be met by the old one
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", l.path, err)
