@@ -34,6 +34,9 @@ func (d *Cluster) Others(but ...*Node) []*Node {
 // Start starts the process with its directory.
 func (n *Node) Start() { n.n.start() }
 
+// Install chooses the release of the node's next process: 3 for 0.3.0, or 0 for this source.
+func (n *Node) Install(minor int) { n.n.program.installed = releases[minor] }
+
 // Runs reports whether the process runs.
 func (n *Node) Runs() bool { return n.n.state != down }
 

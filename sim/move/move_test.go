@@ -35,6 +35,8 @@ func TestWholeCopy(t *testing.T) {
 	runSeeds(t, RunWholeCopy, "amid a copy", "amid a revision", "old keys", "new keys")
 }
 
+func TestStartOver(t *testing.T) { runSeeds(t, RunStartOver) }
+
 func TestTrouble(t *testing.T) {
 	for seed := range suite.Size[uint64](3, 12) {
 		if r := run(t, RunTrouble, seed); r.Err != nil {
