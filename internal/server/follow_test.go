@@ -30,7 +30,7 @@ func TestHistoryIsTheSources(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t, "a").start()
 	putAndDeleteMany := func() {
-		for i := range 45 {
+		for i := range suite.Size(5, 45) {
 			var txn kv.TxnRequest
 			for j := range 100 {
 				put := &kv.PutRequest{Key: fmt.Appendf(nil, "many/%d/%d", i, j)}
