@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -100,9 +101,11 @@ func (l link) saveUsers(ctx context.Context, why string) error {
 		return fmt.Errorf("%s; save the users: %w", why, err)
 	}
 	s.cfg.Log.Warn("replacing the users", "reason", why, "file", name)
-	if next := *s.known.Load(); next.forwards() {
+	for next := *s.known.Load(); next.forwards(); next = *s.known.Load() {
 		next.StartedOver = why + "; the earlier users are in " + name
-		_, _ = s.write(ctx, next) // the status lists the file in any case
+		if _, err := s.write(ctx, next); !errors.Is(err, errSuperseded) { // by a new session
+			break // the status lists the file in any case
+		}
 	}
 	return l.confirm(ctx, nil)
 }
