@@ -23,6 +23,7 @@ type session struct {
 // checkSessions checks the progress of leases and locks, in a healthy cluster: a lock stays with
 // its holder while the leader dies, and passes to the next once the holder stops renewing.
 func (c *tenant) checkSessions() {
+	c.runUntil("the end of leader transfers", 10*time.Second, c.ready)
 	leader := c.nodes[c.leader(kv.SystemShard).Leader()]
 	other := c.nodes[c.order[(slices.Index(c.order, leader.id)+1)%len(c.order)]]
 	key := c.keys.taskKeys("lock", 1)[0] // writes of unknown outcome may still hit the others

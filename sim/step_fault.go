@@ -184,13 +184,26 @@ func (c *cluster) locked() string {
 // cluster: an election, the time after which the primary is asked, and its answer.
 const orphanedMax = 5 * time.Second
 
+// clearingTime is what distance adds to the large deletes that are under way. A part may have only
+// one key here, and four parts share a commit.
+func (c *cluster) clearingTime() Time {
+	for _, s := range c.shards.Shards {
+		for _, r := range c.replicas(s.ID) {
+			if r.Load().Clearing > 0 {
+				return Time(c.cfg.Load.Keys/4) * Time(c.cfg.RoundTrip+c.cfg.Sync)
+			}
+		}
+	}
+	return 0
+}
+
 // checkLocks checks that all locks are released in time. A transaction can lose its coordinator
 // after the faults too: its deadline passes while it asks for the commit.
 func (c *finalChecks) checkLocks() {
 	limit := Time(c.cfg.stretch(orphanedMax))
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
-		case c.now < c.root.history.Healed+limit:
+		case c.now < c.root.history.Healed+limit+c.clearingTime():
 		case c.now < c.probe.lastFailedCommit()+limit:
 		case !c.ready():
 			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
