@@ -47,7 +47,7 @@ func (d *Dir) Examine(to *os.File, ttlMin int64) (*lifecycle.EtcdData, error) {
 	}
 	data.Compacted = sum.Compacted
 	data.Keys = hashf("%d %d %d", sum.Compacted, sum.Revision, keys.sumFrom(sum.Compacted))
-	data.Users, data.Passwords = hashUsers(&sum.Tables)
+	data.Users, data.Passwords = hashUsers(&sum.Tables), hashPasswords(&sum.Tables)
 	data.Alarms, err = readAlarms(to, sum.Bytes)
 	return data, err
 }
@@ -93,11 +93,10 @@ func newVersion(key uint64, v *etcdfile.Version) version {
 }
 
 // hashUsers leaves the auth revision out: it grants nothing, and a repeated entry raises it.
-func hashUsers(t *auth.Tables) (users, passwords uint64) {
-	users = hashf("enabled %t", t.Enabled)
+func hashUsers(t *auth.Tables) uint64 {
+	users := hashf("enabled %t", t.Enabled)
 	for _, u := range t.Users {
 		users += hashf("user %q %q", u.Name, u.Roles)
-		passwords += hashf("%q %q", u.Name, u.PasswordHash)
 	}
 	grants := map[uint64]bool{} // etcd may list one twice
 	for _, r := range t.Roles {
@@ -109,7 +108,22 @@ func hashUsers(t *auth.Tables) (users, passwords uint64) {
 	for grant := range grants {
 		users += grant
 	}
-	return users, passwords
+	return users
+}
+
+// bcryptSaltEnd is the length of version, cost and salt, with which a bcrypt hash begins.
+const bcryptSaltEnd = 29
+
+func hashPasswords(t *auth.Tables) map[uint8]lifecycle.EtcdPasswords {
+	groups := map[uint8]lifecycle.EtcdPasswords{}
+	for _, u := range t.Users {
+		group, cut := uint8(hash([]byte(u.Name))), min(bcryptSaltEnd, len(u.PasswordHash))
+		sum := groups[group]
+		sum.Salts += hashf("%q %q", u.Name, u.PasswordHash[:cut])
+		sum.Digests += hashf("%q %q", u.Name, u.PasswordHash[cut:])
+		groups[group] = sum
+	}
+	return groups
 }
 
 func readAlarms(file *os.File, size int64) (alarms []kv.Alarm, err error) {

@@ -20,9 +20,10 @@ type EtcdData struct {
 	Compacted kv.Revision `json:"compacted"`
 	Leases    EtcdLeases  `json:"leases"`
 	// The hash Users includes the roles, but not the passwords.
-	Users     uint64     `json:"users"`
-	Passwords uint64     `json:"passwords"`
-	Alarms    []kv.Alarm `json:"alarms,omitempty"`
+	Users uint64 `json:"users"`
+	// Passwords groups the users by a hash of their names, which bounds its size.
+	Passwords map[uint8]EtcdPasswords `json:"passwords,omitempty"`
+	Alarms    []kv.Alarm              `json:"alarms,omitempty"`
 }
 
 // EtcdLeases has hashes of the leases. Each member of etcd raises a time to live to a minimum that
@@ -76,8 +77,4 @@ func difference(a, b *EtcdState) string {
 
 func (s *EtcdState) agreesWith(other *EtcdState) bool {
 	return areComparable(s, other) && difference(s, other) == ""
-}
-
-func passwordsDiffer(a, b *EtcdState) bool {
-	return areComparable(a, b) && !a.isRestored() && a.Data.Passwords != b.Data.Passwords
 }

@@ -99,15 +99,12 @@ func (c comparison) objectToData(m *EtcdState) string {
 	case m.Data.Unreadable != "":
 		return fmt.Sprintf("%v can't read its data (%s). %s", m.Self, m.Data.Unreadable,
 			adviceChoose)
-	case c.hasOddPasswords(m):
-		return fmt.Sprintf("%v has other passwords than the majority. %s", m.Self, adviceChoose)
 	case c.isMajority(m.agreesWith):
-		return ""
+		return c.objectToPasswords(m)
 	}
 	for _, other := range c.present {
 		if what := difference(m, other); what != "" {
-			return fmt.Sprintf("%v and %v have different %s, and no majority shows which of them "+
-				"is damaged. %s", m.Self, other.Self, what, adviceChoose)
+			return explainDifference(m, other, what)
 		}
 	}
 	if m.isRestored() {
@@ -117,14 +114,9 @@ func (c comparison) objectToData(m *EtcdState) string {
 		strings.Join(c.dissent(m), "; "), adviceConfirm)
 }
 
-// hasOddPasswords reports whether a majority shares other hashes of passwords than m has. Without
-// such a majority a difference means nothing: each member of etcd 3.4 drew its own salts.
-func (c comparison) hasOddPasswords(m *EtcdState) bool {
-	return slices.ContainsFunc(c.present, func(a *EtcdState) bool {
-		return passwordsDiffer(m, a) && c.isMajority(func(b *EtcdState) bool {
-			return passwordsDiffer(m, b) && !passwordsDiffer(a, b)
-		})
-	})
+func explainDifference(a, b *EtcdState, what string) string {
+	return fmt.Sprintf("%v and %v have different %s, and no majority shows which of them is "+
+		"damaged. %s", a.Self, b.Self, what, adviceChoose)
 }
 
 // objectToAlarm trusts a comparison more than the name in an alarm: a damaged leader of etcd names

@@ -14,7 +14,8 @@ import (
 // describedMember is at index 10, unless its traits say otherwise. One that lags has caught up.
 func describedMember(self EtcdMember, traits []string) *EtcdState {
 	self.Position.Index = 10
-	d := &EtcdData{At: self.Position}
+	id := uint64(self.ID)
+	d := &EtcdData{At: self.Position, Passwords: map[uint8]EtcdPasswords{0: {}, 1: {}}}
 	s := &EtcdState{Self: self, Data: d}
 	alarm := func(node kv.NodeID, kind kv.AlarmKind) func() {
 		return func() { d.Alarms = []kv.Alarm{{Node: node, Kind: kind}} }
@@ -27,12 +28,13 @@ func describedMember(self EtcdMember, traits []string) *EtcdState {
 			"far":        func() { d.Missed, d.At.Index = d.At, 8 },
 			"compacted":  func() { d.Compacted, d.Keys = 9, 9 },
 			"restored":   func() { s.Self.Position.RestoredAt = 1 },
-			"value":      func() { d.Keys = uint64(self.ID) },
+			"value":      func() { d.Keys = id },
 			"lease":      func() { d.Leases.Rough++ },
 			"ttl":        func() { d.Leases.Exact++ },
 			"slow":       func() { d.Leases.TTLMin++ },
 			"user":       func() { d.Users++ },
-			"salt":       func() { d.Passwords = uint64(self.ID) },
+			"salt":       func() { d.Passwords[0] = EtcdPasswords{id, id} },
+			"digest":     func() { d.Passwords[1] = EtcdPasswords{Digests: id} },
 			"unreadable": func() { s.Data = &EtcdData{Unreadable: "page 7"} },
 			"reading":    func() { s.Data = &EtcdData{Reading: true} },
 			"0.3.0":      func() { s.Data = nil },
@@ -83,9 +85,20 @@ func electAmong(text string) string {
 	return step.Waiting
 }
 
+// wantOutcomes takes pairs of an argument of electAmong and a part of its result.
+func wantOutcomes(t *testing.T, tests [][2]string) {
+	t.Helper()
+	for _, test := range tests {
+		if got := electAmong(test[0]); !strings.Contains(got, test[1]) {
+			t.Errorf("%s: got %q, want %q", test[0], got, test[1])
+		}
+	}
+}
+
+const second, third = "m2, which has the newest", "m3, which has the newest"
+
 func TestComparison(t *testing.T) {
-	const second, third = "m2, which has the newest", "m3, which has the newest"
-	for _, test := range [][2]string{
+	wantOutcomes(t, [][2]string{
 		{"ok, ok, ok", third},
 		{"ok, lags, down", "source []"},
 		{"ok, lags slow ttl, down", "source []"},
@@ -138,11 +151,22 @@ func TestComparison(t *testing.T) {
 		{"ok, lags 0.3.0, lags", "source [m2 at m2 was not compared"},
 		{"ok, lags 0.3.0, down", "no majority confirms"},
 		{"ok, 0.3.0, value", "no majority shows"},
-	} {
-		if got := electAmong(test[0]); !strings.Contains(got, test[1]) {
-			t.Errorf("%s: got %q, want %q", test[0], got, test[1])
-		}
-	}
+	})
+}
+
+func TestComparisonOfPasswords(t *testing.T) {
+	wantOutcomes(t, [][2]string{
+		{"digest, lags, down", "different passwords"},
+		{"ok, digest, digest", "different passwords"},
+		{"lags, lags, digest", second},
+		{"salt, salt, salt digest", second},
+		{"salt, lags, down", "no majority confirms the passwords"},
+		{"salt, lags, lags far", "no majority confirms the passwords"},
+		{"salt, lags, lags user salt", "no majority confirms the passwords"},
+		{"salt, salt", second},
+		{"salt, salt, salt, lags salt, down", third},
+		{"restored, restored digest", second},
+	})
 }
 
 func TestAnAlarmNeedsASourceThatHasCompared(t *testing.T) {

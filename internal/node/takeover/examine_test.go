@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"encoding/base64"
 	"fmt"
 	"os"
 	"strings"
@@ -22,6 +23,14 @@ func grant(lease, ttl int64) *request {
 
 func addRole(name string) *request {
 	return &request{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: name}}
+}
+
+// addUser repeats one character for each part of the bcrypt hash.
+func addUser(salt, digest string) *request {
+	hash := "$2a$04$" + strings.Repeat(salt, 22) + strings.Repeat(digest, 31)
+	return &request{AuthUserAdd: &pb.AuthUserAddRequest{
+		Name: "u", HashedPassword: base64.StdEncoding.EncodeToString([]byte(hash)),
+	}}
 }
 
 // openRounds returns a member that has read its files.
@@ -88,6 +97,9 @@ func TestMembersThatLagCheckTheNewest(t *testing.T) {
 		"a short TTL":  {2, grant(1, 15), grant(1, 14), "different leases"},
 		"a raised TTL": {2, grant(1, 2), grant(1, 6), "m2 is the source: []"},
 		"a role":       {2, addRole("r"), addRole("s"), "different users"},
+		"a digest":     {2, addUser("s", "d"), addUser("s", "x"), "different passwords"},
+		"a salt":       {2, addUser("s", "d"), addUser("x", "d"), "different passwords"},
+		"etcd 3.4":     {2, addUser("s", "d"), addUser("x", "y"), "m2 is the source"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var configs []*node.Config
