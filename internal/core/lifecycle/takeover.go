@@ -29,6 +29,8 @@ type Election struct {
 	// answering members have been answering since an instant.
 	answering int
 	since     wire.Instant
+	// caller is the newest member that has asked this one.
+	caller EtcdMember
 }
 
 const (
@@ -57,6 +59,15 @@ type ElectionStep struct {
 func (s ElectionStep) Confirms(prepared ElectionStep) bool {
 	return prepared.From != "" || s.Takeover != nil && s.From == "" &&
 		slices.Equal(s.Takeover.Members, prepared.Takeover.Members)
+}
+
+// NoteCaller records who has asked this member. It may have joined after the end of this member's
+// log. Nothing proves that, so it changes only the advice to the operator.
+func (e *Election) NoteCaller(s *EtcdState) {
+	isNewest := s.Self.ID == e.caller.ID || s.Self.isNewer(e.caller)
+	if isNewest && e.Own.isFellow(s) {
+		e.caller = s.Self
+	}
 }
 
 // Next returns the next step. answers are those of the last round, by address.
@@ -91,7 +102,7 @@ func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) Electio
 		newestVoter.Position.compare(newest.Self.Position) == 0 && e.areDown(missing, answers)
 	switch {
 	case len(missing) > 0 && !suffices:
-		step.Waiting = explainMissing(missing, answers, newestVoter)
+		step.Waiting = explainMissing(missing, answers, e.adviseForce(newestVoter))
 	case len(c.present) == 0:
 		step.Waiting = "a list of members: etcd had only just joined. Empty the directory"
 	default:
@@ -208,7 +219,7 @@ func (t *Takeover) demoteUnstarted() {
 	}
 }
 
-func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, newest EtcdMember) string {
+func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, advice string) string {
 	var reasons []string
 	for _, m := range missing {
 		reason := "it has not answered"
@@ -233,11 +244,19 @@ func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, newest 
 		}
 		reasons = append(reasons, fmt.Sprintf("%v (%s)", m, reason))
 	}
-	text := strings.Join(reasons, ", ")
-	if newest.ID != 0 {
-		text += fmt.Sprintf(". If too many are lost for good, stop all members, start the newest "+
-			"with --force-new-cluster, and add the others again. Of those that answer, the "+
-			"newest is %v", newest)
+	return strings.Join(reasons, ", ") + advice
+}
+
+// adviseForce says how to go on without a majority. newest is zero if no voter has answered.
+func (e *Election) adviseForce(newest EtcdMember) string {
+	const advice = ". If too many are lost for good, stop all members, start the newest with " +
+		"--force-new-cluster, and add the others again. "
+	switch {
+	case e.caller.Position.compare(newest.Position) > 0:
+		return advice + fmt.Sprintf("Of those that answer or have asked here, the newest is %v. "+
+			"Any other may lack acknowledged writes", e.caller)
+	case newest.ID != 0:
+		return advice + fmt.Sprintf("Of those that answer, the newest is %v", newest)
 	}
-	return text
+	return ""
 }

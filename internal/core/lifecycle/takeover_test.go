@@ -67,3 +67,30 @@ func TestElection(t *testing.T) {
 		t.Errorf("a restored majority waits for %s", step.Waiting)
 	}
 }
+
+func TestCallersChangeOnlyTheAdvice(t *testing.T) {
+	member := func(id EtcdID, index uint64) *EtcdState {
+		name, at := fmt.Sprint("m", id), EtcdPosition{Index: index}
+		return &EtcdState{Self: EtcdMember{ID: id, Name: name, Peer: name, Position: at}}
+	}
+	e := Election{Own: *member(1, 5)}
+	e.Own.Members = []EtcdMember{e.Own.Self, member(2, 0).Self}
+	stranger := member(6, 9)
+	stranger.Cluster = 1
+	for _, test := range []struct {
+		caller *EtcdState
+		newest string
+	}{
+		{member(3, 4), "m1"},
+		{stranger, "m1"},
+		{member(4, 7), "m4"},
+		{member(5, 6), "m4"},
+		{member(4, 3), "m1"}, // its directory was replaced
+	} {
+		e.NoteCaller(test.caller)
+		step := e.Next(0, nil)
+		if !strings.Contains(step.Waiting, "newest is "+test.newest) || len(step.Ask) != 1 {
+			t.Errorf("after %v: got %+v, want %s", test.caller.Self, step, test.newest)
+		}
+	}
+}

@@ -101,8 +101,12 @@ func (r *rounds) run(ctx context.Context) error {
 }
 
 func (r *rounds) next(ctx context.Context) lifecycle.ElectionStep {
-	r.answers = r.askAll(ctx, r.step.Ask)
+	self := &lifecycle.EtcdState{Cluster: r.own.State.Cluster, Self: r.own.State.Self}
+	r.answers = r.askAll(ctx, r.step.Ask, question{Caller: self})
 	r.election.Own = *r.own.state()
+	for range len(r.own.callers) {
+		r.election.NoteCaller(<-r.own.callers)
+	}
 	answers := map[string]lifecycle.EtcdAnswer{}
 	for address, a := range r.answers {
 		answers[address] = a.EtcdAnswer

@@ -19,10 +19,15 @@ type ownData struct {
 	// See tailQuestion.
 	secret   string
 	admitted sync.Map
+	// callers have asked since the last round.
+	callers chan *lifecycle.EtcdState
 }
+
+const callersMax = 64
 
 func newOwnData(from *etcddir.Dir) *ownData {
 	o := &ownData{Dir: from, secret: rand.Text()}
+	o.callers = make(chan *lifecycle.EtcdState, callersMax)
 	o.data.Store(&lifecycle.EtcdData{Reading: true})
 	return o
 }
@@ -32,6 +37,13 @@ func (o *ownData) state() *lifecycle.EtcdState {
 	state := o.State
 	state.Data = new(*o.data.Load())
 	return &state
+}
+
+func (o *ownData) queueCaller(caller *lifecycle.EtcdState) {
+	select {
+	case o.callers <- caller:
+	default: // it asks again in its next round
+	}
 }
 
 // miss notes that the member can't catch up with the log that ends at a position.

@@ -126,6 +126,23 @@ func TestMembersThatLagCheckTheNewest(t *testing.T) {
 	}
 }
 
+func TestAdviceNamesAMemberThatJoinedLater(t *testing.T) {
+	t.Parallel()
+	old, lost, added := withPort(t, newConfig(t, "m1")), newConfig(t, "m2"), newConfig(t, "m3")
+	log := []proto.Message{add(1, old, false), add(2, lost, false), add(3, added, false)}
+	writeEtcd(t, old.Dir, 1, log[:2]...)
+	writeEtcd(t, added.Dir, 3, log...)
+	lagging, newest := openRounds(t, old), openRounds(t, added)
+	listener, err := lagging.listen(lagging.own)
+	must(t, err)
+	defer func() { must(t, listener.Close()); must(t, old.Listener.Close()) }()
+	newest.step.Ask = []string{old.AdvertisePeer}
+	newest.next(patient(t))
+	if got := lagging.next(patient(t)).Waiting; !strings.Contains(got, "newest is m3") {
+		t.Errorf("m1 waits for %s", got)
+	}
+}
+
 func TestAlarmsOfASingleMember(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -15,11 +15,13 @@ import (
 )
 
 // question asks for a chunk of the snapshot of the takeover with a token, or for entries of
-// etcd's log. The zero question asks for an answer.
+// etcd's log. With neither, it asks for an answer.
 type question struct {
 	Token  string        `json:"token,omitempty"`
 	Offset int64         `json:"offset,omitempty"`
 	Tail   *tailQuestion `json:"tail,omitempty"`
+	// Caller has only Cluster and Self. It is nil outside an election, and from release 0.3.0.
+	Caller *lifecycle.EtcdState `json:"caller,omitempty"`
 }
 
 const (
@@ -55,6 +57,9 @@ func (s *start) listen(own *ownData) (io.Closer, error) {
 		if q.Tail != nil {
 			return own.answerTail(q.Tail)
 		}
+		if q.Caller != nil {
+			own.queueCaller(q.Caller)
+		}
 		state := own.state()
 		if state.Data.Unreadable != "" {
 			state.Data.Unreadable = "see its log" // the error may quote a key
@@ -72,14 +77,14 @@ func (s *start) ask(ctx context.Context, address string, q question) ([]byte, er
 }
 
 // askAll asks addresses in parallel.
-func (s *start) askAll(ctx context.Context, addresses []string) map[string]answer {
+func (s *start) askAll(ctx context.Context, addresses []string, q question) map[string]answer {
 	answers := map[string]answer{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		asking.Go(func() {
 			var a answer
-			data, err := s.ask(ctx, address, question{})
+			data, err := s.ask(ctx, address, q)
 			if err == nil {
 				err = json.Unmarshal(data, &a)
 			}

@@ -140,7 +140,7 @@ func (s *start) isOutvoted(ctx context.Context, rec *record) bool {
 			others = append(others, m.Peer)
 		}
 	}
-	for _, a := range s.askAll(ctx, others) {
+	for _, a := range s.askAll(ctx, others, question{}) {
 		if a.Founded && a.Takeover != nil && a.Token != rec.Token {
 			return true
 		}
