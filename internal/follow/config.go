@@ -53,6 +53,8 @@ const (
 	KeepAlways Keep = iota
 	// KeepRecent is for keys that the source seems to have compacted. Later files replace them.
 	KeepRecent
+	// KeepUsers is like KeepRecent, for users that the source seems to have deleted.
+	KeepUsers
 )
 
 // Layout is what decides whether a cluster with data can follow.

@@ -24,6 +24,12 @@ func (l link) doubtsPasswords() bool {
 	return last == nil || last.session != l.record.Session
 }
 
+// hasRefused reports whether another snapshot would only be refused again.
+func (l link) hasRefused(authRevision uint64) bool {
+	last := l.store.refused.Load()
+	return last != nil && last.session == l.record.Session && last.authRevision == authRevision
+}
+
 // carryPasswords spares the next session a snapshot. A source that still has a later write than
 // the last snapshot has not lost the users of that.
 func (s *session) carryPasswords(ctx context.Context, next uint64) {

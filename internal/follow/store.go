@@ -40,6 +40,8 @@ type Store struct {
 	usersListedIn atomic.Uint64
 	// passwords is nil until this node has mirrored those of a snapshot.
 	passwords atomic.Pointer[passwordsRead]
+	// refused is nil until a snapshot has led to errSourceOpen.
+	refused atomic.Pointer[passwordsRead]
 
 	// catalog is the source's last, which has no contents if the source tells none. mirroredAt is
 	// the last time at which this cluster had the same tenants.

@@ -82,6 +82,9 @@ func (l link) copyUsers(ctx context.Context, check usersCheck) error {
 	if whole, err := l.takeListed(ctx, own, &next); err != nil || whole && !inDoubt {
 		return err
 	}
+	if own.areOpenedBy(listed) && l.hasRefused(listed.Revision) {
+		return errSourceOpen
+	}
 	return l.takePasswords(ctx, own)
 }
 
@@ -118,8 +121,11 @@ func (l link) takePasswords(ctx context.Context, own *ownUsers) error {
 	if err == nil {
 		err = own.replace(ctx, &sum.Tables)
 	}
-	if err == nil {
+	switch {
+	case err == nil:
 		l.notePasswords(&sum)
+	case errors.Is(err, errSourceOpen):
+		l.store.refused.Store(&passwordsRead{l.record.Session, sum.Revision, sum.Tables.Revision})
 	}
 	return err
 }
@@ -203,6 +209,10 @@ func (l link) changeUsers(ctx context.Context, own *ownUsers, after *auth.Tables
 		return 0, kv.ErrFenced
 	}
 	if err := l.ChangeUsers(ctx, &own.Tables, after); err != nil {
+		if why := l.store.situation(l.record).problem(taskUsers); why == errSourceOpen.Error() &&
+			!isTransient(err) && !errors.Is(err, kv.ErrUncertain) {
+			err = kv.Invalid("the source answers %q, and has other users: %s", err.Error(), why)
+		}
 		return 0, err
 	}
 	err := own.replace(ctx, after)

@@ -62,10 +62,11 @@ func (l link) admitUsers(
 	case undone && history == compactedPast: // it is about to
 		err = fmt.Errorf("the source's users wait for a new copy: %w", kv.ErrCompacted)
 	case undone:
-		err = l.saveUsers(ctx, diverged("it has other users at auth revision %d than this cluster "+
-			"had at %d", source.Revision, own.Revision).Error())
+		err = l.saveUsers(ctx, KeepAlways, diverged("it has other users at auth revision %d than "+
+			"this cluster had at %d", source.Revision, own.Revision).Error())
 	case own.areMissingIn(source):
-		err = l.saveUsers(ctx, "the source has deleted or lost users or roles while out of contact")
+		err = l.saveUsers(ctx, KeepUsers,
+			"the source has deleted or lost users or roles while out of contact")
 	}
 	return history, err
 }
@@ -94,11 +95,11 @@ func (u *ownUsers) areOnlyDisabledIn(source *auth.Tables) bool {
 }
 
 // saveUsers saves the keys and users, and tells the status why.
-func (l link) saveUsers(ctx context.Context, why string) error {
+func (l link) saveUsers(ctx context.Context, keep Keep, why string) error {
 	s := l.store
-	name, err := s.cfg.Save(ctx, KeepAlways)
+	name, err := s.cfg.Save(ctx, keep)
 	if err != nil {
-		return fmt.Errorf("%s; save the users: %w", why, err)
+		return kv.Invalid("%s; save the users: %v", why, err)
 	}
 	s.cfg.Log.Warn("replacing the users", "reason", why, "file", name)
 	for next := *s.known.Load(); next.forwards(); next = *s.known.Load() {

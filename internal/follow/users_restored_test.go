@@ -111,7 +111,8 @@ func TestSourceHasOtherUsers(t *testing.T) {
 		"open, behind a proxy":   {usersAt(4, false, "a"), true, 0, errSourceOpen},
 	} {
 		n := &usersNode{users: own}
-		l, saved := linkUsers(n, &usersSource{t: t, users: test.source})
+		source := &usersSource{t: t, users: test.source}
+		l, saved := linkUsers(n, source)
 		if test.inContact {
 			l.store.keepContact(l.store.cfg.Runtime.Now())
 		}
@@ -122,6 +123,10 @@ func TestSourceHasOtherUsers(t *testing.T) {
 		if !errors.Is(err, test.want) || !n.users.Same(&want) || len(*saved) != test.files ||
 			test.files > 0 && !(*saved)[0].Same(&own) {
 			t.Errorf("%s: it saves %+v, and has %+v: %v", name, *saved, n.users, err)
+		}
+		err = l.syncUsers(t.Context(), true)
+		if !errors.Is(err, test.want) || source.snapshots > 1 {
+			t.Errorf("%s: two polls read %d snapshots: %v", name, source.snapshots, err)
 		}
 	}
 }

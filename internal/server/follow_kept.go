@@ -26,9 +26,9 @@ import (
 
 // keptFiles are a node's snapshots of keys that a follower has replaced:
 //
-//	before-start-over[-TENANT-shard-ID]-REVISION[.NUMBER][.compacted].db
+//	before-start-over[-TENANT-shard-ID]-REVISION[.NUMBER][.KIND].db
 //
-// NUMBER tells apart the files of one revision, and ".compacted" stands for follow.KeepRecent.
+// NUMBER tells apart the files of one revision.
 type keptFiles struct {
 	node string
 	// mu is held while files are listed, named or removed, and not while one is written. Without a
@@ -46,7 +46,11 @@ type keptFile struct {
 	written time.Time
 }
 
-var keptName = regexp.MustCompile(`^before-start-over(?:.*-shard-(\d+))?-[\d.]+(compacted\.)?db$`)
+var keptName = regexp.MustCompile(`^before-start-over(?:.*-shard-(\d+))?-[\d.]+(\.[a-z.]+)$`)
+
+var keptEndings = []string{
+	follow.KeepAlways: ".db", follow.KeepRecent: ".compacted.db", follow.KeepUsers: ".users.db",
+}
 
 // A node has at most so many files of each tenant. Recent ones replace the oldest of their kind.
 const (
@@ -85,14 +89,12 @@ func (k *keptFiles) list() []keptFile {
 	for _, e := range entries {
 		match := keptName.FindStringSubmatch(e.Name())
 		info, err := e.Info()
-		if match == nil || err != nil {
+		if match == nil || err != nil || !slices.Contains(keptEndings, match[2]) {
 			continue
 		}
 		shard, _ := strconv.ParseUint(match[1], 10, 32) // none is the default tenant's
 		f := keptFile{path: filepath.Join(k.dir, e.Name()), shard: kv.ShardID(shard)}
-		if f.written = info.ModTime(); match[2] != "" {
-			f.keep = follow.KeepRecent
-		}
+		f.written, f.keep = info.ModTime(), follow.Keep(slices.Index(keptEndings, match[2]))
 		files = append(files, f)
 	}
 	slices.SortStableFunc(files, func(a, b keptFile) int { return a.written.Compare(b.written) })
@@ -171,7 +173,7 @@ func (k *keptFiles) finish(part string, kind keptKind, rev kv.Revision) (_ strin
 	if err := errors.Join(os.Rename(part, path), fsync.Dir(vfs.Default, k.dir)); err != nil {
 		return "", err
 	}
-	for ; kind.keep == follow.KeepRecent && len(earlier) >= keptRecentMax; earlier = earlier[1:] {
+	for ; kind.keep != follow.KeepAlways && len(earlier) >= keptRecentMax; earlier = earlier[1:] {
 		err = errors.Join(err, os.Remove(earlier[0].path))
 	}
 	return path + " on " + k.node, err
@@ -184,16 +186,14 @@ func (k *keptFiles) like(kind keptKind) []keptFile {
 }
 
 func (k *keptFiles) freePath(kind keptKind, rev kv.Revision) string {
-	stem, end := filepath.Join(k.dir, "before-start-over"), ".db"
+	stem, end := filepath.Join(k.dir, "before-start-over"), keptEndings[kind.keep]
 	if kind.owner != nil {
 		stem += "-" + kind.owner.Name
 	}
 	if kind.shard != kv.DefaultTenant {
 		stem += fmt.Sprintf("-shard-%d", uint64(kind.shard))
 	}
-	if stem += fmt.Sprintf("-%d", int64(rev)); kind.keep == follow.KeepRecent {
-		end = ".compacted.db"
-	}
+	stem += fmt.Sprintf("-%d", int64(rev))
 	for path, number := stem+end, 2; ; number++ {
 		if _, err := os.Stat(path); err != nil {
 			return path

@@ -21,13 +21,13 @@ func TestKeptFilesAreBounded(t *testing.T) {
 		return err
 	}
 	for range keptAlwaysMax {
-		for _, keep := range []follow.Keep{follow.KeepAlways, follow.KeepRecent} {
+		for keep := range follow.Keep(len(keptEndings)) {
 			if err := save(kv.FirstTenant, keep); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if files := k.of(kv.FirstTenant); len(files) != keptAlwaysMax+keptRecentMax {
+	if files := k.of(kv.FirstTenant); len(files) != keptAlwaysMax+2*keptRecentMax {
 		t.Errorf("it has %q", files)
 	}
 	err := save(kv.FirstTenant, follow.KeepAlways)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
@@ -81,6 +82,7 @@ func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
 			a.addRoot("root")
 			earlier := a.copyDir()
 			a.put(lost...)
+			a.addRoot("eve")
 			must(0, a.SetAuth(ctx, true))
 			b := a.standBy(newCluster(t, "b"))
 			a.restartIn(earlier)
@@ -88,6 +90,10 @@ func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
 			b.awaitKeys("root", "", 1)
 			if resp, err := b.Range(ctx, kv.RangeRequest{}); err == nil {
 				t.Errorf("anybody reads %v", resp.KVs)
+			}
+			err := b.root.DeleteUser(ctx, "eve")
+			if !strings.Contains(fmt.Sprint(err), "restored") {
+				t.Errorf("deleting a user that the source has lost: %v", err)
 			}
 			if lost == nil { // the status names both remedies
 				must(0, b.root.SetAuth(ctx, false))
