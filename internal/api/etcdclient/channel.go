@@ -23,6 +23,9 @@ type member struct {
 	endpoint string
 	options  *Options
 	token    atomic.Pointer[string]
+	// unanswered is the token of a call that has timed out. etcd's tokens name an index of its log,
+	// and a restored etcd holds each call until it has reached that index again.
+	unanswered atomic.Pointer[string]
 	// signingIn has an element while somebody asks for a token. It guards the fields below.
 	signingIn chan struct{}
 	// refusal answers for the member until retryAt, since each password costs it a hash.
@@ -66,13 +69,30 @@ func try[T any](
 		defer cancel()
 		return f(ctx, ch.conn.ClientConn)
 	}
-	token := ch.token.Load()
+	if err := ch.replaceUnanswered(ctx); err != nil {
+		return result, translate(ch.endpoint, err, p.once)
+	}
+	token, began := ch.token.Load(), time.Now()
 	if result, err = attempt(); ch.options.User != "" && needsSignIn(err, token != nil) {
 		if err = ch.signIn(ctx, token); err == nil {
 			result, err = attempt()
 		}
 	}
+	if err != nil && time.Since(began) >= p.timeout {
+		ch.unanswered.Store(token)
+	}
 	return result, translate(ch.endpoint, err, p.once)
+}
+
+// replaceUnanswered tries once to replace such a token. The member may as well be down.
+func (ch *channel) replaceUnanswered(ctx context.Context) error {
+	token := ch.unanswered.Swap(nil)
+	if token == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
+	defer cancel()
+	return ch.signIn(ctx, token)
 }
 
 // authorize adds the channel and its token to ctx, and asks a member without a leader to refuse

@@ -1,10 +1,12 @@
 package etcdclient
 
 import (
+	"context"
 	"errors"
 	"net"
 	"path"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -143,6 +145,24 @@ func TestFollowerDoesNotLockItselfOut(t *testing.T) {
 	} {
 		if err := c.ChangeUsers(t.Context(), new(auth.Tables), after); !errors.Is(err, want) {
 			t.Errorf("%+v: %v, want %v", after, err, want)
+		}
+	}
+}
+
+func TestUnansweredTokenIsReplaced(t *testing.T) {
+	ch := connect(t, answers{}).surveys.latest().channels[0]
+	ch.token.Store(new("from before the restore"))
+	restored := func(ctx context.Context, _ *grpc.ClientConn) (any, error) {
+		if md, _ := metadata.FromOutgoingContext(ctx); md.Get("token")[0] == "" { // a new one
+			return nil, nil
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	for i, fails := range []bool{true, false} {
+		_, err := try(t.Context(), ch, policy{timeout: time.Millisecond}, restored)
+		if (err != nil) != fails {
+			t.Errorf("call %d: %v", i, err)
 		}
 	}
 }
