@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -28,10 +29,11 @@ func (s *Store) unexamined(ctx context.Context) (found []string) {
 	all := s.situation(s.known.Load())
 	for i := range all.nodes {
 		n := &all.nodes[i]
-		if text := n.Problems[taskLag]; text != "" && n.Node != s.Standing().Node {
-			found = append(found, fmt.Sprintf("node %v: %s", n.Node, text))
+		if n.Problems[taskLag] != "" && n.Node != s.Standing().Node {
+			found = append(found, all.problemOf(n, taskLag))
 		}
 	}
+	found = slices.Compact(found)
 	if text := all.problem(taskCheck); text != "" {
 		found = append(found, text)
 	}

@@ -27,6 +27,9 @@ func (s *setting) note(r *record) {
 	}
 }
 
+// isApplied reports whether the node is past its start.
+func (s *setting) isApplied() bool { return s.ignored.Load() || s.obeyedAt.Load() > 0 }
+
 // isNew reports whether the cluster may have to follow, and has not begun at an epoch. It serves no
 // client then.
 func (s *Store) isNew(mode wire.Mode, epoch uint64) bool {
@@ -40,36 +43,27 @@ func (s *Store) isNew(mode wire.Mode, epoch uint64) bool {
 	return at == 0 || epoch < at
 }
 
-// begin finds out what Config.Endpoints ask of a primary:
-//
-//	it is empty                                    it follows
-//	they lead to its successor                     it fences itself, and follows
-//	they lead to what may be its successor         it fences itself
-//	they lead to a follower, or a fenced cluster   it serves
-//	they are from before its promotion             it serves, and reports a primary or a refusal
-//	they refuse it                                 it waits
-//	they do not answer                             it waits, unless it has just been restored
-//	they lead to another primary                   kv.ErrInvalid
-//
-// It goes on asking until they answer, while it has something to report, and while they lead to a
-// follower that would not fence it.
+// begin applies Config.Endpoints whenever the cluster is a primary, until ctx ends. An empty one
+// follows them. For any other, see meeting.decide. It returns kv.ErrInvalid for decideRefuse.
 func (s *Store) begin(ctx context.Context) error {
 	for len(s.cfg.Endpoints) > 0 {
 		err := s.applySetting(ctx)
-		if errors.Is(err, kv.ErrInvalid) {
+		if errors.Is(err, kv.ErrInvalid) && !s.setting.isApplied() {
 			// Another node may have been first, and copied keys already.
 			if r, unknown := s.read(ctx); unknown == nil && r.Mode == wire.ModePrimary {
 				return fmt.Errorf("--follow: %w", err)
 			}
 		}
-		pause, problem, reported := stepPause, err, errUnanswered
-		if s.setting.ignored.Load() {
+		pause, reported := stepPause, errUnanswered
+		if s.setting.isApplied() {
 			pause, reported = 2*pollPause, errTwoPrimaries
 		}
-		if !errors.Is(problem, reported) {
-			problem = nil
+		if err == nil {
+			pause = checkPause
+		} else if !errors.Is(err, reported) {
+			err = nil
 		}
-		if s.report(taskBegin, problem); err == nil || !s.cfg.Runtime.Sleep(ctx, pause) {
+		if s.report(taskBegin, err); !s.cfg.Runtime.Sleep(ctx, pause) {
 			break
 		}
 	}
@@ -79,15 +73,17 @@ func (s *Store) begin(ctx context.Context) error {
 var errUnanswered = errors.New("this cluster has keys, and serves no client until --follow " +
 	"tells whether another has taken over; if none has, start it without --follow")
 
-var errTwoPrimaries = errors.New("this cluster takes writes, and the one at --follow may too. If " +
-	"that has taken over, back this one up and stop it; otherwise remove --follow")
-
 // settingDoubt returns the text of errTwoPrimaries while begin reports that, or else "".
 func (s *Store) settingDoubt() (text string) {
-	if s.setting.ignored.Load() {
+	if s.setting.isApplied() && s.known.Load().asks() {
 		s.progress.update(func() { text = s.progress.problems[taskBegin] })
 	}
 	return text
+}
+
+// asks reports whether a node that is past its start asks Config.Endpoints. r may be nil.
+func (r *record) asks() bool {
+	return r != nil && (r.InDoubt || r.Mode.TakesWrites() && r.Left != kv.SourceGone)
 }
 
 func (s *Store) applySetting(ctx context.Context) error {
@@ -95,12 +91,11 @@ func (s *Store) applySetting(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case s.setting.obeyedAt.Load() > 0:
+	case s.setting.isApplied() && !r.asks():
 		return nil
 	case r.Mode == wire.ModeDraining:
+		s.cfg.Runtime.Sleep(ctx, pollPause) // whoever has begun the fence may finish it
 		return s.fenceSelf(ctx, r, r.Fence)
-	case s.setting.ignored.Load() && (r.Left == kv.SourceGone || len(r.Stays) == 0):
-		return nil
 	case r.Epoch > 0 || s.layout().HasTenants || s.layout().RestoredAt > 0:
 		return s.askEndpoints(ctx, r)
 	}
@@ -114,41 +109,48 @@ func (s *Store) applySetting(ctx context.Context) error {
 	return err
 }
 
-// askEndpoints applies the setting to a primary that has data.
+// askEndpoints applies the setting to a primary that has data, or has fenced itself in doubt.
 func (s *Store) askEndpoints(ctx context.Context, r *record) error {
-	stays := r.letsStay(s.cfg.Endpoints)
-	other, failure := s.meet(ctx, r, Address{Endpoints: s.cfg.Endpoints})
-	refuses := errors.Is(failure, ErrDenied)
-	next := *r
-	switch {
-	case failure == nil && other.succeeds(r, s.layout().RestoredAt, !stays):
-		return s.stepDown(ctx, r, other.Fence)
-	case failure == nil && stays && other.maySucceed(r, s.layout().RestoredAt):
-		return s.fenceInDoubt(ctx, r, other.Fence)
-	case stays:
-	case other.isFollower(), other.isFenced,
-		failure != nil && !refuses && s.layout().IsJustRestored:
-		next.Stays = union(r.Stays, s.cfg.Endpoints)
-	case failure != nil:
-		return fmt.Errorf("%w: %s", errUnanswered, failure.Error())
-	default:
+	isAsked := !s.setting.isApplied() && !r.letsStay(s.cfg.Endpoints)
+	m := s.meet(ctx, r, Address{Endpoints: s.cfg.Endpoints}, isAsked)
+	switch m.decide() {
+	case decideFollow:
+		return s.stepDown(ctx, r, m.other.Fence)
+	case decideFence:
+		return s.fenceInDoubt(ctx, m)
+	case decideWait:
+		return fmt.Errorf("%w: %s", errUnanswered, m.failure.Error())
+	case decideRefuse:
 		return s.errNotNew()
+	case decideReport:
+		return cmp.Or(s.ignoreSetting(ctx, m, m.other.Cluster), m.twoPrimaries())
+	case decideServe:
 	}
-	if next.IDs = s.ownIDs(r); !stays || len(next.IDs) > len(r.IDs) {
+	if m.failure == nil {
+		return s.ignoreSetting(ctx, m, 0)
+	}
+	problem := errUnanswered
+	if errors.Is(m.failure, ErrDenied) && !r.observes() && !r.InDoubt {
+		problem = fmt.Errorf("%w. The cluster at --follow refuses to tell: %s", errTwoPrimaries,
+			m.failure.Error())
+	}
+	return cmp.Or(s.ignoreSetting(ctx, m, r.Rival), problem)
+}
+
+// ignoreSetting lets the node serve, and records what its next start has to know.
+func (s *Store) ignoreSetting(ctx context.Context, m *meeting, rival kv.ClusterID) error {
+	r, next := m.record, *m.record
+	if next.IDs, next.Rival = m.own.IDs, rival; m.isAsked {
+		next.Stays = union(r.Stays, s.cfg.Endpoints)
+	}
+	if m.isAsked || len(next.IDs) > len(r.IDs) || rival != r.Rival {
 		if _, err := s.write(ctx, next); err != nil {
 			return err
 		}
 	}
-	if !s.setting.ignored.Swap(true) {
+	if !m.serves {
+		s.setting.ignored.Store(true)
 		s.cfg.Log.Info("--follow is ignored, since this cluster is a primary")
-	}
-	switch {
-	case refuses:
-		return fmt.Errorf("%w. It refuses to tell: %s", errTwoPrimaries, failure.Error())
-	case failure != nil, other.isFollower() && !other.follows(s.Standing().Cluster):
-		return errUnanswered
-	case other.State == kv.Primary && !other.isFenced && r.Left != kv.SourceWritable:
-		return fmt.Errorf("%w. It says that it is a primary", errTwoPrimaries)
 	}
 	return nil
 }

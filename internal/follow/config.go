@@ -14,6 +14,8 @@ import (
 
 // Config has what a Store needs. Endpoints are only for a cluster, Go and Copies for a tenant.
 type Config struct {
+	// NodeName is for messages.
+	NodeName string
 	// Endpoints are those of the source, by this node's settings. With them a new cluster begins
 	// to follow. A node without them uses those that the cluster has recorded.
 	Endpoints []string

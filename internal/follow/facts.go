@@ -12,6 +12,7 @@ import (
 // of times, so clocks may differ.
 type Facts struct {
 	Node  kv.NodeID `json:"node"`
+	Name  string    `json:"name,omitempty"`
 	Leads bool      `json:"leads,omitempty"`
 	// Endpoints is Config.Endpoints.
 	Endpoints []string      `json:"endpoints,omitempty"`
@@ -39,7 +40,9 @@ const FactsPause = pollPause / 2
 // Facts returns this node's facts, and whether it needs those of the others. It does not block.
 func (s *Store) Facts() (f Facts, needed bool) {
 	r, p := s.known.Load(), &s.progress
-	f = Facts{Node: s.Standing().Node, Leads: s.leads(), Endpoints: s.cfg.Endpoints}
+	f = Facts{
+		Node: s.Standing().Node, Name: s.cfg.NodeName, Leads: s.leads(), Endpoints: s.cfg.Endpoints,
+	}
 	p.update(func() {
 		f.Problems, f.Strays, f.Generation = p.problems, p.status.Strays, p.generation
 		f.Revision, f.SourceRevision = p.status.Revision, p.status.SourceRevision

@@ -148,7 +148,8 @@ func (s *Store) fenceSelf(ctx context.Context, r *record, f fenceID) (err error)
 func (r *record) draining(f fenceID) record {
 	return record{
 		Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
-		Began: max(r.Began, r.Last), Lifted: r.Lifted, Stays: union(r.Stays, r.Source), IDs: r.IDs,
+		Lifted: r.Lifted, Stays: union(r.Stays, r.Source), IDs: r.IDs,
+		descent: r.descent, Rival: r.Rival,
 	}
 }
 
@@ -166,8 +167,9 @@ func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 		return false, errTied
 	}
 	_, _, err = s.set(ctx, record{
-		Epoch: r.Epoch, Generation: r.Generation, Began: r.Began, Lifted: r.liftedWithFence(),
+		Epoch: r.Epoch, Generation: r.Generation, Lifted: r.liftedWithFence(),
 		Stays: union(r.Stays, s.situation(r).settings()), IDs: s.ownIDs(r),
+		descent: r.descent, Rival: r.Rival,
 	})
 	if err == nil {
 		_ = s.alignTenants(ctx) // else each does it by itself

@@ -12,14 +12,18 @@ import (
 // lineage is what a Miruvor tells another about its part in a move. It is zero for an etcd, and
 // for a Miruvor before 0.4.0.
 type lineage struct {
+	descent
 	State kv.FollowState `json:"state"`
 	// Source is the cluster that it follows, or from which it was promoted with Fence.
 	Source kv.ClusterID `json:"source,omitempty"`
 	Fence  fenceID      `json:"fence,omitempty"`
-	// Last is the last revision that it had from there. RaisedTo is the one from which it went on,
-	// if that promotion was forced.
-	Last     kv.Revision `json:"last,omitempty"`
-	RaisedTo kv.Revision `json:"raised_to,omitempty"`
+	Forced bool         `json:"forced,omitempty"`
+	// Cluster is its own ID, and one of IDs. For these and InDoubt, see record.
+	Cluster kv.ClusterID   `json:"cluster,omitempty"`
+	IDs     []kv.ClusterID `json:"ids,omitempty"`
+	InDoubt bool           `json:"in_doubt,omitempty"`
+	// RestoredAt is that of Layout.
+	RestoredAt kv.Revision `json:"restored_at,omitempty"`
 	// Moves is record.Moves for the standbys of a tenant's cluster.
 	Moves bool `json:"moves,omitempty"`
 }
@@ -32,19 +36,21 @@ func asksLineage(req *kv.RangeRequest) bool {
 	return bytes.Equal(req.Start, lineageKey.Start) && bytes.Equal(req.End, lineageKey.End)
 }
 
+func (s *Store) lineage(r *record) lineage {
+	return lineage{
+		descent: r.descent, State: r.state(), Source: r.Cluster, Fence: r.Fence,
+		Forced: r.Loss != nil || r.Forced, Cluster: s.Standing().Cluster, IDs: s.ownIDs(r),
+		InDoubt: r.InDoubt, RestoredAt: s.layout().RestoredAt, Moves: s.moves(r),
+	}
+}
+
 // tellLineage answers in every state, and without the source. The answer has no revision.
 func (s *Store) tellLineage(ctx context.Context) (kv.RangeResponse, error) {
 	r, err := s.read(ctx)
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	own := lineage{
-		State: r.state(), Source: r.Cluster, Fence: r.Fence, Last: r.Last, Moves: s.moves(r),
-	}
-	if r.Loss != nil || r.Forced {
-		own.RaisedTo = r.Last + ForcedBump
-	}
-	value, err := json.Marshal(own)
+	value, err := json.Marshal(s.lineage(r))
 	pair := kv.KeyValue{Key: lineageKey.Start, Value: value}
 	return kv.RangeResponse{KVs: []kv.KeyValue{pair}, Count: 1}, err
 }
@@ -63,8 +69,8 @@ func askLineage(
 	return l, nil
 }
 
-func (l lineage) isFollower() bool {
+func (l *lineage) isFollower() bool {
 	return l.State == kv.Copying || l.State == kv.Following || l.State == kv.Promoting
 }
 
-func (l lineage) follows(c kv.ClusterID) bool { return l.isFollower() && l.Source == c }
+func (l *lineage) follows(c kv.ClusterID) bool { return l.isFollower() && l.Source == c }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -28,7 +29,7 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		if err = d.fenceOld(ctx, source, r); err == nil {
 			found = kv.SourceFenced
 			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
-				int64(head.Revision), "last_shared_revision", int64(r.Last))
+				int64(head.Revision), "last_shared_revision", int64(r.Loss.ofSource(r.Last)))
 		}
 	}
 	renewed := 0
@@ -54,7 +55,11 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 // mayLeadTo reports whether the old source can have reached a revision by its own writes. Otherwise
 // it was restored, perhaps with a bump like ForcedBump, or is a new cluster with the same ID.
 func (r *record) mayLeadTo(rev kv.Revision) bool {
-	return r.Last <= rev && rev < r.Last+ForcedBump/2
+	last := r.Last
+	if r.Loss != nil && r.Loss.Recovered {
+		last -= recovery.RevisionsSkipped
+	}
+	return last <= rev && rev < last+ForcedBump/2
 }
 
 // left returns r with what is now known of the old source.

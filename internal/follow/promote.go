@@ -33,7 +33,7 @@ type Request struct {
 type Result struct {
 	State  kv.FollowState `json:"state"`
 	Source []string       `json:"source"`
-	// Revision is the last that the cluster has from the source.
+	// Revision is the last that the cluster has from the source, or 0 with Loss.Recovered.
 	Revision   kv.Revision `json:"revision"`
 	Comparison *Comparison `json:"comparison,omitempty"`
 	Writers    *Writers    `json:"writers,omitempty"`
@@ -62,6 +62,16 @@ type Loss struct {
 	Doubts []string `json:"doubts,omitempty"`
 	// RaisedTo is the revision from which the cluster goes on.
 	RaisedTo kv.Revision `json:"raised_to"`
+	// Recovered means that a recovery has raised the follower's revision since it last followed.
+	Recovered bool `json:"recovered,omitempty"`
+}
+
+// ofSource returns a follower's last revision, or 0 if that is not its source's. l may be nil.
+func (l *Loss) ofSource(last kv.Revision) kv.Revision {
+	if l != nil && l.Recovered {
+		return 0
+	}
+	return last
 }
 
 // Promote makes a follower serve by itself, and waits for that. Once the promotion is recorded it
@@ -121,6 +131,7 @@ func (s *Store) complete(
 	}
 	if result.Loss != nil {
 		result.Loss.RaisedTo = result.Revision + ForcedBump
+		result.Revision = result.Loss.ofSource(result.Revision)
 		result.FencedTenants = s.fencedTenants(ctx)
 	}
 	if result.SourceFence = cmp.Or(result.SourceFence, r.Left); r.state() == kv.Promoting {
@@ -133,6 +144,7 @@ func (s *Store) complete(
 func (s *Store) loss(r *record) *Loss {
 	now, o := s.cfg.Runtime.Now(), s.verdict(r)
 	loss := &Loss{Doubts: o.Obstacles}
+	loss.Recovered = r.FollowsAs != 0 && r.FollowsAs != s.Standing().Cluster
 	if o.Loss != nil {
 		_, loss.SourceRevision = s.situation(r).revisions()
 		loss.CurrentAt = now.Add(-time.Duration(o.Loss.Seconds * float64(time.Second)))
@@ -284,6 +296,7 @@ func (s *Store) promoted(r *record, source kv.SourceFence) record {
 	next := *r
 	next.Mode, next.StartedOver, next.Left = wire.ModePrimary, "", source
 	next.Stays, next.IDs = s.situation(r).settings(), s.ownIDs(r)
+	next.PromotedAt = s.cfg.Runtime.Now()
 	return next
 }
 

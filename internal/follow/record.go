@@ -22,6 +22,9 @@ type record struct {
 
 	Source  []string     `json:"source,omitempty"`
 	Cluster kv.ClusterID `json:"cluster,omitempty"`
+	descent
+	// FollowsAs is the cluster's own ID in the last session. A recovery gives it another one.
+	FollowsAs kv.ClusterID `json:"follows_as,omitempty"`
 	// Access is set while a tenant has to call its source. Named is the epoch that has set it.
 	Access *Access `json:"access,omitempty"`
 	Named  uint64  `json:"named,omitempty"`
@@ -60,8 +63,6 @@ type record struct {
 	// held writes.
 	Last        kv.Revision `json:"last,omitempty"`
 	PauseMillis int64       `json:"pause_ms,omitempty"`
-	// Began is the highest Last from before the cluster was fenced.
-	Began kv.Revision `json:"began,omitempty"`
 	// Loss is what was known when the promotion was forced.
 	Loss *Loss `json:"loss,omitempty"`
 	// Left is what was last seen of a primary's old source.
@@ -71,6 +72,9 @@ type record struct {
 	// IDs are those under which the cluster has been a primary with them. A recovery gives it
 	// another one, and its successor knows only the old one.
 	IDs []kv.ClusterID `json:"ids,omitempty"`
+	// Rival is a second primary that the status has reported. A node that starts does not fence the
+	// cluster for it: other nodes may serve, or the operator has disarmed that fence.
+	Rival kv.ClusterID `json:"rival,omitempty"`
 	// InDoubt means that it has fenced itself, since another cluster may take its writes.
 	InDoubt bool `json:"in_doubt,omitempty"`
 }
@@ -150,6 +154,9 @@ func (s *Store) learn(state wire.ModeState) (*record, error) {
 	}
 	if s.tenant == nil && r.Mode == wire.ModePrimary && r.Fence != 0 && !r.Forced {
 		r.Left = cmp.Or(r.Left, kv.SourceFenced) // 0.3.0 stored none
+	}
+	if r.From == nil && r.Cluster != 0 && !r.Tied { // likewise
+		r.From = map[kv.ClusterID]uint64{r.Cluster: 0}
 	}
 	s.setting.note(r)
 	for {

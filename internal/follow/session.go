@@ -14,7 +14,8 @@ import (
 // session replays the source for as long as one watch of it lasts, and this node leads.
 type session struct {
 	*driver
-	link link
+	link    link
+	descent descent
 	// ownsSource means that the session closes the client of its link.
 	ownsSource bool
 	// position is the last revision that is replayed, and floor the last compaction.
@@ -52,6 +53,9 @@ func (s *session) run(ctx context.Context, head Head) error {
 	r, err := s.link.record, s.checkSource(ctx, head)
 	if err == nil {
 		err = s.checkOversized(ctx, head)
+	}
+	if err == nil {
+		err = s.learnDescent(ctx, head)
 	}
 	switch {
 	case err != nil:
@@ -122,6 +126,7 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 	}
 	next.Mode, next.Session, next.Differs = mode, s.cfg.Runtime.Random(), false
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster
+	next.descent, next.FollowsAs, next.Rival = s.descent, s.Standing().Cluster, 0
 	return next
 }
 

@@ -163,7 +163,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	if r == nil || r.Mode == wire.ModePrimary && len(r.Source) == 0 && doubt == "" {
 		return nil
 	}
-	p, st := &s.progress, kv.FollowStatus{Revision: r.Last}
+	p, st := &s.progress, kv.FollowStatus{Revision: r.Loss.ofSource(r.Last)}
 	p.mu.Lock()
 	if r.forwards() {
 		st = p.status
@@ -189,11 +189,11 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	}
 	st.Problem = all.problem(taskReplay, taskLag, taskUsers, taskTenants)
 	st.Problem = cmp.Or(st.Problem, doubt)
-	if doubt != "" && st.SourceFence == kv.SourceFollows { // that was before the node started
+	if doubt != "" && st.SourceFence == kv.SourceFollows { // that is no longer so
 		st.SourceFence = ""
 	}
 	if r.InDoubt {
-		st.Problem = s.either(clusterInDoubt, tenantInDoubt)
+		st.Problem = cmp.Or(doubt, s.either(clusterInDoubt, tenantInDoubt))
 	}
 	if r.Full && r.forwards() {
 		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())

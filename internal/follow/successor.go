@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,39 +10,46 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// counterpart is the cluster that a primary is told to follow.
-type counterpart struct {
-	lineage
-	isFenced bool
-	// descends means that it was promoted from this cluster.
-	descends bool
+// meet asks a cluster how it is related to this one.
+func (s *Store) meet(ctx context.Context, r *record, to Address, isAsked bool) *meeting {
+	m := &meeting{
+		record: r, own: s.lineage(r), isAsked: isAsked,
+		serves: s.setting.isApplied(), isJustRestored: s.layout().IsJustRestored,
+	}
+	m.failure = s.askOther(ctx, m, to)
+	return m
 }
 
-// meet asks a cluster how it is related to this one.
-func (s *Store) meet(ctx context.Context, r *record, to Address) (c counterpart, _ error) {
+func (s *Store) askOther(ctx context.Context, m *meeting, to Address) error {
 	source, err := s.cfg.Dial(to)
 	if err != nil {
-		return c, err
+		return err
 	}
 	defer source.Close()
-	// A follower of this cluster answers nothing else until this node serves.
-	if c.lineage, err = askLineage(ctx, source.Peek); err != nil || c.isFollower() {
-		return c, err
+	// A cluster that follows this one, or starts too, answers nothing else until this node serves.
+	m.other, err = askLineage(ctx, source.Peek)
+	if err != nil || m.other.isFollower() || m.isSucceeded() {
+		return err
 	}
-	if c.lineage, err = askLineage(ctx, source.Range); err != nil {
-		return c, err
+	if m.other.State == m.own.State && m.other.Cluster == m.own.Cluster &&
+		m.other.Fence == m.own.Fence {
+		return kv.Invalid("the address leads to this %s itself", s.noun())
 	}
-	if r.Fence != 0 && c.Fence == r.Fence && c.State == kv.Primary {
-		return c, kv.Invalid("the address leads to this %s itself", s.noun())
+	checked, err := askLineage(ctx, source.Range)
+	if err != nil {
+		return err
+	}
+	m.other, m.isFenced = checked, checked.State == kv.Fenced
+	if !m.isAsked {
+		return nil
 	}
 	alarms, err := source.Alarms(ctx)
-	c.isFenced = slices.ContainsFunc(alarms, func(a kv.Alarm) bool { return fenceOf(a) != 0 })
-	c.descends = slices.Contains(s.ownIDs(r), c.Source)
-	if err == nil && !c.descends && c.RaisedTo > 0 {
-		c.descends, err = s.sharesVersion(ctx, source)
-		c.descends = c.descends || s.sharesTenant(ctx, source)
+	m.isFenced = slices.ContainsFunc(alarms, kv.Alarm.IsFence)
+	if err == nil && m.other.Forced {
+		m.sharesKeys, err = s.sharesVersion(ctx, source)
+		m.sharesKeys = m.sharesKeys || s.sharesTenant(ctx, source)
 	}
-	return c, err
+	return err
 }
 
 // sharesVersion reports whether one of the first keys is the same on both sides, with its value
@@ -70,52 +78,24 @@ func (s *Store) sharesTenant(ctx context.Context, source Source) bool {
 	return len(shared) > 0
 }
 
-// succeeds reports whether c has taken over from a primary, which may have been restored.
-// If its fence was disarmed here, the operator has gone back, and has to ask anew.
-func (c counterpart) succeeds(r *record, restoredAt kv.Revision, asked bool) bool {
-	switch {
-	case c.State != kv.Primary || !c.descends:
-		return false
-	case slices.Contains(r.Lifted, c.Fence):
-		return asked
-	}
-	return c.lead(r, restoredAt) > 0 // else it may have taken over from c since
-}
-
-// lead returns by how many revisions c has become a primary later than this cluster.
-func (c counterpart) lead(r *record, restoredAt kv.Revision) kv.Revision {
-	return max(c.Last, c.RaisedTo) - max(r.Last, r.Began, restoredAt)
-}
-
-// maySucceed reports whether c seems to have taken over, although succeeds has no proof. A backup
-// has no record.IDs, and revisions do not order two promotions without a write between them.
-func (c counterpart) maySucceed(r *record, restoredAt kv.Revision) bool {
-	if c.State != kv.Primary || slices.Contains(r.Lifted, c.Fence) || c.lead(r, restoredAt) < 0 {
-		return false
-	}
-	return c.descends && r.Left == kv.SourceFollows || restoredAt > 0 && max(r.Last, r.Began) == 0
-}
-
-// fenceInDoubt stops the writes of a primary. It keeps its keys until the operator decides.
-func (s *Store) fenceInDoubt(ctx context.Context, r *record, f fenceID) error {
-	s.cfg.Log.Error("this cluster fences itself", "cause", clusterInDoubt)
-	next := r.draining(f)
-	next.InDoubt = true
+// fenceInDoubt stops the writes of a primary, and returns the problem for its status.
+func (s *Store) fenceInDoubt(ctx context.Context, m *meeting) error {
+	next := m.record.draining(newFence(m.own.Cluster, s.cfg.Runtime.Random()))
+	next.InDoubt, next.Rival = true, m.other.Cluster
 	r, err := s.write(ctx, next)
 	if err != nil {
 		return err
 	}
-	return s.fenceSelf(ctx, r, f)
+	m.own = s.lineage(r)
+	return cmp.Or(s.fenceSelf(ctx, r, r.Fence), m.twoPrimaries())
 }
-
-const clusterInDoubt = "the cluster at --follow was promoted, and seems to have taken over. To " +
-	"follow it, move the data directories of all nodes here aside, and start them again. To " +
-	"take writes here instead, run miruvor alarm disarm"
 
 // stepDown raises a successor's fence here. A session then saves the keys, and follows.
 func (s *Store) stepDown(ctx context.Context, r *record, f fenceID) error {
 	s.cfg.Log.Warn("another cluster has taken over, so this one becomes its standby")
-	return s.fenceSelf(ctx, r, f)
+	next := *r
+	next.Fence, next.InDoubt = f, false // it may have a fence of its own
+	return s.fenceSelf(ctx, &next, f)
 }
 
 // yieldTo lets a primary step down if an address leads to its successor.
@@ -127,11 +107,11 @@ func (s *Store) yieldTo(ctx context.Context, to Address) error {
 	case r.Mode == wire.ModeDraining:
 		return s.fenceSelf(ctx, r, r.Fence)
 	}
-	switch other, err := s.meet(ctx, r, to); {
-	case err != nil:
-		return kv.Invalid("can't follow: %v", err)
-	case other.succeeds(r, 0, true):
-		return s.stepDown(ctx, r, other.Fence)
+	switch m := s.meet(ctx, r, to, true); {
+	case m.failure != nil:
+		return kv.Invalid("can't follow: %v", m.failure)
+	case m.isSucceeded():
+		return s.stepDown(ctx, r, m.other.Fence)
 	}
 	return nil
 }

@@ -28,9 +28,9 @@ func (toldLineage) Close() {}
 
 // After a failover, the old primary's address often leads to the new one.
 func TestPrimaryIsNotItsOwnSuccessor(t *testing.T) {
-	itself := toldLineage{told: lineage{State: kv.Primary, Fence: 7, RaisedTo: ForcedBump}}
+	itself := toldLineage{told: lineage{State: kv.Primary, Fence: 7, Forced: true}}
 	s := New(firstNode{}, Config{Dial: func(Address) (Source, error) { return itself, nil }})
-	_, err := s.meet(t.Context(), &record{Fence: 7}, Address{})
+	err := s.meet(t.Context(), &record{Fence: 7}, Address{}, true).failure
 	if err == nil || !strings.Contains(err.Error(), "itself") {
 		t.Errorf("it finds %v", err)
 	}

@@ -69,7 +69,7 @@ func (s situation) obstacles() (list []string) {
 	addIf(r.Overtaken, otherFence)
 	addIf(r.Full, errOverQuota.Error())
 	for t := range tasks {
-		addIf(s.problem(t) != "", s.problem(t))
+		addIf(t != taskBegin && s.problem(t) != "", s.problem(t))
 	}
 	list = append(list, s.strays()...)
 	loss := s.loss()
@@ -93,10 +93,19 @@ func (s situation) strays() (list []string) {
 func (s situation) problem(with ...task) (text string) {
 	for _, t := range with {
 		for i := range s.nodes {
-			text = cmp.Or(text, s.nodes[i].Problems[t])
+			text = cmp.Or(text, s.problemOf(&s.nodes[i], t))
 		}
 	}
 	return text
+}
+
+// problemOf names the node if others have no problem with taskLag, which all of them run.
+func (s situation) problemOf(n *Facts, t task) string {
+	isWell := func(f Facts) bool { return f.Problems[t] == "" }
+	if t != taskLag || isWell(*n) || !slices.ContainsFunc(s.nodes, isWell) {
+		return n.Problems[t]
+	}
+	return fmt.Sprintf("node %s: %s", n.Name, n.Problems[t])
 }
 
 // revisions returns the highest that a node has seen here, and at the source.

@@ -26,7 +26,9 @@ func TestVerdict(t *testing.T) {
 		}},
 		{"taken over", true, unknown, func(s *situation) { s.record.Overtaken = true }},
 		{"quota", true, bound, func(s *situation) { s.record.Full = true }},
-		{"refused", true, bound, func(s *situation) { s.nodes[1].Problems[taskLag] = "refused" }},
+		{"node m2: refused", true, bound, func(s *situation) {
+			s.nodes[1].Name, s.nodes[1].Problems[taskLag] = "m2", "refused"
+		}},
 		{"alarm", true, bound, func(s *situation) { s.nodes[0].Problems[taskCheck] = "alarm" }},
 		{"not used: e2", true, bound, func(s *situation) { s.nodes[1].Strays = []string{"e2"} }},
 		{"behind", true, "&{60 2}", func(s *situation) { s.nodes[1].CurrentAge = nil }},

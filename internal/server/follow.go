@@ -94,7 +94,7 @@ func (s *Server) followConfig(
 	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{}, kept *keptFiles,
 ) follow.Config {
 	cfg := follow.Config{
-		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
+		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout, NodeName: c.Node.Name,
 		Runtime: sched.RealTime{}, Log: c.Node.Logger, Endpoints: c.Source.Endpoints,
 	}
 	optionsOf := func(to follow.Address) (etcdclient.Options, error) {

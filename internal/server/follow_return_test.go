@@ -140,22 +140,37 @@ func (c *cluster) missSwitch(to *cluster) {
 func TestPrimaryThatMissedItsFenceFollows(t *testing.T) {
 	t.Parallel()
 	a, b := switchedPair(t)
-	a.put("between the switches")
 	a.missSwitch(b)
 	a.start().awaitObstacle("")
 	a.requireEqual(b, b.put("new"))
 }
 
-func TestUnorderedPromotionsFence(t *testing.T) {
+func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
 	t.Parallel()
-	a, b := switchedPair(t)
-	a.missSwitch(b)
-	a.start().awaitDoubt("seems to have taken over")
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	a.loseTo(b)
+	c := newCluster(t, "c").follows(b).start()
+	c.promote(follow.Request{})
+	a.follows(b).start().awaitDoubt("a third one")
 	a.awaitFenced()
 	a.stop()
-	a.start().disarm("")
+	a.follows(c).start().awaitObstacle("")
+	a.requireLostWriteSaved()
+}
+
+func TestRecoveredStandbyIsForced(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	a.put("shared")
+	b := newCluster(t, "b").follows(a).start()
+	b.stop()
 	a.stop()
-	a.start().put("still not fenced")
+	must(repair.Recover(b.config.Dir))
+	if r := b.start().promote(follow.Request{Force: true}); r.Revision != 0 || !r.Loss.Recovered {
+		t.Errorf("it names revision %v of the source", r.Revision)
+	}
+	a.start().awaitFenced()
 }
 
 // awaitFenced waits until a write is refused.
@@ -180,9 +195,10 @@ func (c *cluster) disarm(user string) {
 	}
 }
 
-func TestRestoredPrimaryFencesItselfLate(t *testing.T) {
+func TestRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
 	t.Parallel()
 	a := newTenantHost(t, "a")
+	a.root.put("shared")
 	b := a.standBy(newCluster(t, "b"))
 	b.awaitPromotable()
 	a.stopAndRestore()
@@ -190,9 +206,16 @@ func TestRestoredPrimaryFencesItselfLate(t *testing.T) {
 	b.stop()
 	a = b.standBy(a.cluster)
 	a.root.put("while b is down")
-	b.start()
-	a.awaitDoubt("seems to have taken over")
-	a.root.awaitFenced()
+	b.start().awaitDoubt("--follow takes writes, and was restored")
+	b.as("root", "").awaitFenced()
+	a.awaitDoubt("--follow has fenced itself, and was promoted at")
+	b.disarm("root")
+	b.awaitDoubt("This cluster takes writes")
+	for _, h := range []tenantHost{a, b} {
+		h.stop()
+		h.start().awaitDoubt("--follow takes writes")
+		h.as("root", "").put("not fenced")
+	}
 }
 
 func TestForceFencesTenantsThatMove(t *testing.T) {

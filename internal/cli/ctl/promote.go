@@ -135,6 +135,8 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 			strings.Join(r.FencedTenants, ", "))
 	}
 	switch {
+	case r.State != kv.Primary && r.Revision == 0:
+		say("not promoted: %s is %s", follower, r.State)
 	case r.State != kv.Primary:
 		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))
 	case r.Loss != nil:
@@ -196,6 +198,10 @@ func describeFence(r *follow.Result) string {
 }
 
 func describeLoss(r *follow.Result) string {
+	if r.Loss.Recovered {
+		return "may be lost: the source's last changes of keys, leases and users. How many is " +
+			"unknown, since a recovery has raised the revision here"
+	}
 	text := fmt.Sprintf("may be lost: all that the source wrote after revision %d",
 		int64(r.Revision))
 	if seen := r.Loss.SourceRevision; seen > r.Revision {

@@ -42,11 +42,11 @@ func (t *View) diagnoseFollow() {
 		return
 	}
 	if f.State == kv.Fenced {
-		t.report("the cluster is fenced: a follower of it was promoted")
 		if f.Problem != "" { // it has --follow already
-			t.report("it does not follow: %s", f.Problem)
+			t.report("the cluster is fenced, and does not follow: %s", f.Problem)
 			return
 		}
+		t.report("the cluster is fenced: a follower of it was promoted")
 		t.advise("Point clients to that cluster. To make this one its standby, start it with " +
 			"--follow.")
 	}
@@ -56,7 +56,9 @@ func (t *View) diagnoseFollow() {
 	if len(f.Strays) > 0 {
 		t.advise("Repair that member of the source, or remove it from --follow.")
 	}
-	if f.Problem != "" {
+	if f.Problem != "" && f.State == kv.Primary {
+		t.report("%s", f.Problem)
+	} else if f.Problem != "" {
 		t.report("following is interrupted: %s", f.Problem)
 		t.advise("Check the source, and --follow on every node. If the source is lost, see " +
 			"miruvor promote --help.")
@@ -93,6 +95,8 @@ func SourceText(f *kv.FollowStatus) string {
 	switch {
 	case source == "":
 		return ""
+	case f.State == kv.Primary && f.Revision == 0:
+		text = "promoted from " + source
 	case f.State == kv.Primary:
 		text = fmt.Sprintf("promoted after revision %d of %s", int64(f.Revision), source)
 	case f.TotalBytes > 0:
