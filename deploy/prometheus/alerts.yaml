@@ -165,6 +165,14 @@ groups:
           summary: "The source of a promoted cluster takes writes or renews leases"
           runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
 
+      - alert: MiruvorTwoPrimaries
+        expr: max by (job) (miruvor_follow_in_doubt) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster and the one that it is told to follow may both be primaries"
+          runbook_url: docs/reference/alerts.md#miruvortwoprimaries
+
       - alert: MiruvorBackupMissing
         expr: |
           time() - max by (job) (miruvor_backup_time_seconds)

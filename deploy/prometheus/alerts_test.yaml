@@ -152,6 +152,20 @@ tests:
               summary: "The source of a promoted cluster takes writes or renews leases"
               runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
 
+  - name: a restored cluster meets another primary
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_follow_in_doubt{job="kv"}', values: "0x20 1x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MiruvorTwoPrimaries}
+      - eval_time: 30m
+        alertname: MiruvorTwoPrimaries
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv}
+            exp_annotations:
+              summary: "The cluster and the one that it is told to follow may both be primaries"
+              runbook_url: docs/reference/alerts.md#miruvortwoprimaries
+
   - name: a tenant fills up, and loses its leader
     interval: 1m
     input_series:

@@ -246,6 +246,8 @@ var (
 		"The part of the source's snapshot that this node has copied, while it does so.", nil, nil)
 	forwardedMetric = prometheus.NewDesc("miruvor_follow_forwarded_writes_total",
 		"Writes of keys that this node has passed to the source.", nil, nil)
+	doubtMetric = prometheus.NewDesc("miruvor_follow_in_doubt",
+		"1 if the cluster at --follow may be a primary beside this one, else 0.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -265,5 +267,10 @@ func (s *Store) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, st.LagSeconds)
 	to <- prometheus.MustNewConstMetric(copiedMetric, prometheus.GaugeValue, copied)
 	to <- prometheus.MustNewConstMetric(forwardedMetric, prometheus.CounterValue, float64(total))
+	doubt := 0.0
+	if r := s.known.Load(); r != nil && r.InDoubt || s.settingDoubt() != "" {
+		doubt = 1
+	}
+	to <- prometheus.MustNewConstMetric(doubtMetric, prometheus.GaugeValue, doubt)
 	clusterGauges.Collect(to, st)
 }

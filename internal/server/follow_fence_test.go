@@ -179,9 +179,7 @@ func TestVerdictTurnsBad(t *testing.T) {
 	b.awaitObstacle("")
 	a.stop()
 	b.awaitObstacle(a.config.Client)
-	resp := must(http.Get("http://" + b.config.Client + "/metrics"))
-	defer func() { _ = resp.Body.Close() }()
-	if !strings.Contains(string(must(io.ReadAll(resp.Body))), "\nmiruvor_follow_promotable 0\n") {
+	if !strings.Contains(b.metrics(), "\nmiruvor_follow_promotable 0\n") {
 		t.Error("the metric does not tell")
 	}
 	loss := b.promote(follow.Request{Force: true}).Loss
@@ -190,6 +188,12 @@ func TestVerdictTurnsBad(t *testing.T) {
 		!again.Loss.CurrentAt.Equal(loss.CurrentAt) || again.SourceFence != kv.SourceUnknown {
 		t.Errorf("first %+v, then %+v with %+v", loss, again, again.Loss)
 	}
+}
+
+func (c *cluster) metrics() string {
+	resp := must(http.Get("http://" + c.config.Client + "/metrics"))
+	defer func() { _ = resp.Body.Close() }()
+	return string(must(io.ReadAll(resp.Body)))
 }
 
 func TestStrayStopsPromotion(t *testing.T) {

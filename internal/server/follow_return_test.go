@@ -154,6 +154,10 @@ func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
 	c.promote(follow.Request{})
 	a.follows(b).start().awaitDoubt("a third one")
 	a.awaitFenced()
+	const gauge = "\nmiruvor_follow_in_doubt 1"
+	if !strings.Contains(a.metrics(), gauge) || strings.Contains(c.metrics(), gauge) {
+		t.Error("the metrics don't tell which cluster is in doubt")
+	}
 	a.stop()
 	a.follows(c).start().awaitObstacle("")
 	a.requireLostWriteSaved()
