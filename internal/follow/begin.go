@@ -158,7 +158,7 @@ func (s *Store) ignoreSetting(ctx context.Context, m *meeting, rival kv.ClusterI
 // letsStay reports whether endpoints were in the settings when the cluster became a primary.
 // Releases before 0.4.0 did not record all of them.
 func (r *record) letsStay(endpoints []string) bool {
-	return len(r.Source) > 0 && len(r.Stays) == 0 ||
+	return (len(r.Source) > 0 || r.LiftedUnknown) && len(r.Stays) == 0 ||
 		slices.ContainsFunc(endpoints, func(e string) bool { return slices.Contains(r.Stays, e) })
 }
 

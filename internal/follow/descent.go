@@ -42,10 +42,13 @@ func (l *lineage) hasCopied(ids []kv.ClusterID, term uint64) bool {
 	})
 }
 
-// comesAfter reports whether l has copied another cluster in that one's present term. Clusters that
-// 0.3.0 has promoted have no terms, so each may seem to have copied the other.
+// comesAfter reports whether l has copied another cluster in that one's present term.
 func (l *lineage) comesAfter(other *lineage) bool {
-	return l.hasCopied(other.IDs, other.Term) && !other.hasCopied(l.IDs, l.Term)
+	term := l.Term
+	if other.Term == 0 && !l.hasCopied(l.IDs, 0) {
+		term = 0 // if 0.3.0 has promoted the other one from l, that may have been in any term
+	}
+	return l.hasCopied(other.IDs, other.Term) && !other.hasCopied(l.IDs, term)
 }
 
 // hasPassedOn reports whether l has taken over from a cluster, and a third one from l.

@@ -18,6 +18,8 @@ type lineage struct {
 	Source kv.ClusterID `json:"source,omitempty"`
 	Fence  fenceID      `json:"fence,omitempty"`
 	Forced bool         `json:"forced,omitempty"`
+	// SourceGone means that the operator has said that Source will not return.
+	SourceGone bool `json:"source_gone,omitempty"`
 	// Cluster is its own ID, and one of IDs. For these and InDoubt, see record.
 	Cluster kv.ClusterID   `json:"cluster,omitempty"`
 	IDs     []kv.ClusterID `json:"ids,omitempty"`
@@ -41,6 +43,7 @@ func (s *Store) lineage(r *record) lineage {
 		descent: r.descent, State: r.state(), Source: r.Cluster, Fence: r.Fence,
 		Forced: r.Loss != nil || r.Forced, Cluster: s.Standing().Cluster, IDs: s.ownIDs(r),
 		InDoubt: r.InDoubt, RestoredAt: s.layout().RestoredAt, Moves: s.moves(r),
+		SourceGone: r.Left == kv.SourceGone,
 	}
 }
 

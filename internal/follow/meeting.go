@@ -67,15 +67,19 @@ func (m *meeting) decide() decision {
 }
 
 // isSucceeded reports whether the other cluster is known to have taken over. If its fence was
-// disarmed here, the operator has gone back, and has to ask anew.
+// disarmed here, or it was told that its source is gone, the operator has to ask anew.
 func (m *meeting) isSucceeded() bool {
-	if m.other.State != kv.Primary || m.other.Fence == 0 || m.hasGoneBack() && !m.isAsked {
+	if m.other.State != kv.Primary || m.other.Fence == 0 ||
+		!m.isAsked && (m.hasGoneBack() || m.other.SourceGone) {
 		return false
 	}
 	return m.other.comesAfter(&m.own) || m.sharesKeys && !m.own.comesAfter(&m.other)
 }
 
-func (m *meeting) hasGoneBack() bool { return slices.Contains(m.record.Lifted, m.other.Fence) }
+func (m *meeting) hasGoneBack() bool {
+	return slices.Contains(m.record.Lifted, m.other.Fence) ||
+		m.record.LiftedUnknown && m.other.Term == 0
+}
 
 func (m *meeting) fenceIfStarting() decision {
 	r := m.record

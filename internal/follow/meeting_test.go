@@ -26,30 +26,41 @@ func TestMeeting(t *testing.T) {
 	restored, doubting := primary(d, 0, nil), in(second, kv.Fenced, 0)
 	restored.RestoredAt, doubting.InDoubt = 9, true
 	lifted := &record{Lifted: []fenceID{b}}
+	drill, old := second, primary(a, 0, terms{b: 0})
+	drill.SourceGone = true
+	liftedByOld := &record{Epoch: 3}
+	new(Store).inferMissing(liftedByOld)
 	for want, meetings := range map[decision]map[string]meeting{
 		decideFollow: {
-			"successor":       {own: first, other: second, serves: true},
-			"switched back":   {own: second, other: back},
-			"later successor": {own: first, other: third},
-			"asked anew":      {own: first, other: second, record: lifted, isAsked: true},
-			"shared keys":     {own: restored, other: second, isAsked: true, sharesKeys: true},
+			"successor":           {own: first, other: second, serves: true},
+			"switched back":       {own: second, other: back},
+			"later successor":     {own: first, other: third},
+			"asked anew":          {own: first, other: second, record: lifted, isAsked: true},
+			"asked after a drill": {own: first, other: drill, isAsked: true},
+			"successor of 0.3.0":  {own: old, other: primary(b, 1, terms{a: 0, b: 0})},
+			"lifted long ago":     {own: first, other: second, record: liftedByOld},
+			"shared keys":         {own: restored, other: second, isAsked: true, sharesKeys: true},
 		},
 		decideFence: {
 			"restored":            {own: second, other: restored},
 			"sibling":             {own: back, other: third},
 			"successor is fenced": {own: first, other: in(second, kv.Fenced, 0), isFenced: true},
 			"successor follows":   {own: first, other: ofThird},
+			"one has no term":     {own: second, other: old},
 			"no terms": {
 				own: primary(a, 0, terms{b: 0}), other: primary(b, 0, terms{a: 0}),
 			},
 		},
 		decideReport: {
-			"serves":      {own: restored, other: second, serves: true},
-			"known rival": {own: second, other: restored, record: &record{Rival: d}},
-			"predecessor": {own: back, other: second},
-			"gone back":   {own: first, other: second, record: lifted},
-			"stranger":    {own: second, other: primary(d, 0, nil)},
-			"in doubt":    {own: restored, other: doubting, isFenced: true},
+			"serves":          {own: restored, other: second, serves: true},
+			"known rival":     {own: second, other: restored, record: &record{Rival: d}},
+			"predecessor":     {own: back, other: second},
+			"gone back":       {own: first, other: second, record: lifted},
+			"drill":           {own: first, other: drill, serves: true},
+			"forced by 0.3.0": {own: old, other: second, serves: true},
+			"lifted by 0.3.0": {own: first, other: primary(b, 0, terms{a: 0}), record: liftedByOld},
+			"stranger":        {own: second, other: primary(d, 0, nil)},
+			"in doubt":        {own: restored, other: doubting, isFenced: true},
 		},
 		decideServe: {
 			"standby":       {own: first, other: in(second, kv.Following, a)},

@@ -53,6 +53,8 @@ type record struct {
 	Fence     fenceID   `json:"fence,omitempty"`
 	Lifted    []fenceID `json:"lifted,omitempty"`
 	CalledOff string    `json:"called_off,omitempty"`
+	// LiftedUnknown means that a fence was disarmed under 0.3.0, which did not record it.
+	LiftedUnknown bool `json:"lifted_unknown,omitempty"`
 	// Deadline ends the promotion, by the clock of the node that has recorded it.
 	Deadline time.Time `json:"deadline,omitzero"`
 	// Lifting is set from a call-off until the source is seen without the fences of Lifted.
@@ -143,6 +145,20 @@ func (s *Store) read(ctx context.Context) (r *record, _ error) {
 	return s.learn(resp.ModeState)
 }
 
+// inferMissing sets the fields that 0.3.0 did not store.
+func (s *Store) inferMissing(r *record) {
+	if r.From == nil && r.Cluster != 0 && !r.Tied {
+		r.From = map[kv.ClusterID]uint64{r.Cluster: 0}
+	}
+	switch {
+	case s.tenant != nil || r.Mode != wire.ModePrimary || r.Forced:
+	case r.Fence != 0:
+		r.Left = cmp.Or(r.Left, kv.SourceFenced)
+	case r.Epoch > 0 && len(r.IDs) == 0:
+		r.LiftedUnknown = true
+	}
+}
+
 // learn decodes a record, and publishes it unless a later one is known.
 func (s *Store) learn(state wire.ModeState) (*record, error) {
 	if r := s.known.Load(); r != nil && r.Epoch == state.Epoch {
@@ -152,12 +168,7 @@ func (s *Store) learn(state wire.ModeState) (*record, error) {
 	if err := json.Unmarshal(state.Data, r); err != nil && r.Epoch > 0 {
 		return nil, fmt.Errorf("%w: the state of following: %w", kv.ErrCorrupt, err)
 	}
-	if s.tenant == nil && r.Mode == wire.ModePrimary && r.Fence != 0 && !r.Forced {
-		r.Left = cmp.Or(r.Left, kv.SourceFenced) // 0.3.0 stored none
-	}
-	if r.From == nil && r.Cluster != 0 && !r.Tied { // likewise
-		r.From = map[kv.ClusterID]uint64{r.Cluster: 0}
-	}
+	s.inferMissing(r)
 	s.setting.note(r)
 	for {
 		before := s.known.Load()
