@@ -57,6 +57,18 @@ func (c *checker) checkAlarms(ctx context.Context) error {
 	return err
 }
 
+// disarmNoSpace is for a primary that becomes a standby. The operator will make room, and disarm,
+// at the new primary. The node raises the alarm again if it is short of space itself.
+func (s *Store) disarmNoSpace(ctx context.Context) error {
+	alarms, err := s.Node.Alarms(ctx)
+	for _, a := range alarms {
+		if err == nil && a.Kind == kv.AlarmNoSpace {
+			_, err = s.Node.ClearAlarm(ctx, a)
+		}
+	}
+	return err
+}
+
 func (c *checker) checkFenceable(ctx context.Context, r *record) error {
 	source, err := c.sourceFor(r)
 	if err != nil {

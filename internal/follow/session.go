@@ -57,6 +57,9 @@ func (s *session) run(ctx context.Context, head Head) error {
 	if err == nil {
 		err = s.learnDescent(ctx, head)
 	}
+	if err == nil && r.Session == 0 && r.Mode != wire.ModeCopying { // it has been a primary
+		err = s.disarmNoSpace(ctx)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -163,6 +163,22 @@ func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
 	a.requireLostWriteSaved()
 }
 
+func TestOldPrimaryDropsNoSpace(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	client := must(etcdclient.New(etcdclient.Options{
+		Endpoints: []string{"http://" + a.config.Client},
+	}))
+	defer client.Close()
+	must(client.RaiseAlarm(t.Context(), kv.Alarm{Node: 1, Kind: kv.AlarmNoSpace}))
+	b.promote(follow.Request{})
+	a.stop()
+	a.follows(b).start().awaitObstacle("")
+	a.promote(follow.Request{})
+	a.put("there is room")
+}
+
 func TestRecoveredStandbyIsForced(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t, "a").start()
