@@ -92,7 +92,12 @@ func (s *Store) lookAt(
 		return "", head, err
 	}
 	if slices.ContainsFunc(alarms, r.isFirmFence) {
-		return kv.SourceFenced, head, nil
+		switch obeys, err := obeysFence(ctx, source); {
+		case err != nil:
+			return "", head, err
+		case obeys:
+			return kv.SourceFenced, head, nil
+		}
 	}
 	// It drops the fence when it begins to follow, so this is asked second.
 	theirs, err := askLineage(ctx, source.Range)
@@ -128,7 +133,7 @@ func (s *Store) fenceOld(ctx context.Context, source Source, r *record) error {
 	case !now.observes() || now.Fence != r.Fence:
 		return errSuperseded
 	}
-	if err := raiseFence(ctx, source, r.Fence); err != nil {
+	if err := renewFence(ctx, source, r.Fence); err != nil {
 		return fmt.Errorf("the old source runs, and may take writes; stop it: %w", err)
 	}
 	return nil

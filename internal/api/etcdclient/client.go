@@ -55,6 +55,8 @@ type Client struct {
 	tenant string
 	// current is the index of the endpoint that is tried first.
 	current atomic.Int64
+	// early is isEarly for the member that has last listed the alarms.
+	early atomic.Bool
 }
 
 var _ follow.Source = (*Client)(nil)

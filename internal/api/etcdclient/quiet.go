@@ -40,11 +40,15 @@ func (c *Client) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.early.Store(st != nil && isEarly(st.Version))
 	if alarms, ok := st.alarms(); ok {
 		return alarms, nil
 	}
 	return c.alarm(ctx, pb.AlarmRequest_GET, kv.Alarm{})
 }
+
+// MayForgetFence implements follow.Forgetful.
+func (c *Client) MayForgetFence() bool { return c.early.Load() }
 
 // alarms reports false if there is no status, or it has an error of an unknown form.
 func (st *logStatus) alarms() (list []kv.Alarm, ok bool) {
