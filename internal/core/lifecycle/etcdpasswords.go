@@ -45,7 +45,7 @@ func (c comparison) objectToPasswords(m *EtcdState) string {
 		}
 		if unknown := c.voters - len(compared); 2*(most+unknown) > c.voters {
 			return fmt.Sprintf("no majority confirms the passwords of %v: a member is damaged, or "+
-				"etcd 3.4 has set them. %s", m.Self, adviceConfirm)
+				"etcd 3.4 has set them. %s", m.Self, adviceChoose)
 		}
 	}
 	return ""
