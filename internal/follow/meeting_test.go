@@ -1,24 +1,28 @@
 package follow
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+type terms = map[kv.ClusterID]uint64
+
+func primary(id kv.ClusterID, term uint64, from terms) lineage {
+	return lineage{
+		State: kv.Primary, Cluster: id, IDs: []kv.ClusterID{id}, Fence: fenceID(id),
+		descent: descent{Term: term, From: from},
+	}
+}
+
+func in(l lineage, state kv.FollowState, source kv.ClusterID) lineage {
+	l.State, l.Source = state, source
+	return l
+}
+
 func TestMeeting(t *testing.T) {
-	type terms = map[kv.ClusterID]uint64
 	const a, b, c, d = 1, 2, 3, 4
-	primary := func(id kv.ClusterID, term uint64, from terms) lineage {
-		return lineage{
-			State: kv.Primary, Cluster: id, IDs: []kv.ClusterID{id}, Fence: fenceID(id),
-			descent: descent{Term: term, From: from},
-		}
-	}
-	in := func(l lineage, state kv.FollowState, source kv.ClusterID) lineage {
-		l.State, l.Source = state, source
-		return l
-	}
 	first, second := primary(a, 0, nil), primary(b, 1, terms{a: 0})
 	back, third := primary(a, 2, terms{a: 0, b: 1}), primary(c, 2, terms{a: 0, b: 1})
 	ofThird := in(primary(b, 3, terms{a: 0, b: 1, c: 2}), kv.Following, c)
@@ -78,9 +82,7 @@ func TestMeeting(t *testing.T) {
 		},
 	} {
 		for name, m := range meetings {
-			if m.record == nil {
-				m.record = &record{}
-			}
+			m.record = cmp.Or(m.record, &record{})
 			if got := m.decide(); got != want {
 				t.Errorf("%s: decision %d, want %d", name, got, want)
 			}
