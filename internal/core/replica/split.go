@@ -56,6 +56,8 @@ type Splits struct {
 type madeSplit struct {
 	placement.Split
 	first bool
+	// closed is the closed revision from before the entry. Later ones don't cover the child's keys.
+	closed kv.Revision
 }
 
 // copying is a replica's progress with copying for its child. The engine stores it
@@ -362,7 +364,7 @@ func (s *Splits) applyDivide(b engine.Batch, e *raftpb.Entry, body []byte) error
 		return err
 	}
 	first := s.role.leader && e.GetTerm() == s.role.term
-	s.state.desc, s.made = rest, &madeSplit{*split, first}
+	s.state.desc, s.made = rest, &madeSplit{*split, first, s.closed.upTo}
 	s.revisions.chooseSource() // for the next entry, which may be in the same batch
 	s.cleaning = cleaning{on: true}
 	s.Postpone()
@@ -401,6 +403,8 @@ type Birth struct {
 	First bool
 	// Counts, if set, has the numbers of its keys: see InheritCounts.
 	Counts *rangestat.Index
+	// Closed is what the parent had closed. Serializable reads would go back without it.
+	Closed wire.Closed
 }
 
 // committed continues after a split, and refuses the requests for keys of the child.
@@ -408,11 +412,13 @@ func (s *Splits) committed(_ wire.Instant, out *Output) {
 	if s.made == nil {
 		return
 	}
-	child, first := s.made.Child, s.made.first
+	birth := Birth{
+		Shard: s.made.Child, First: s.made.first, Closed: wire.Closed{Revision: s.made.closed},
+	}
 	s.made, s.role.pause, s.drain = nil, notPaused, drain{}
-	s.log.Info("was split", "at", s.state.desc.End, "child", child)
-	counts := s.derived.Split(s.cfg.Engine, s.state.desc.Range(), s.cfg.Bounds.PartKeysMax)
-	out.Births = append(out.Births, Birth{Shard: child, First: first, Counts: counts})
+	s.log.Info("was split", "at", s.state.desc.End, "child", birth.Shard)
+	birth.Counts = s.derived.Split(s.cfg.Engine, s.state.desc.Range(), s.cfg.Bounds.PartKeysMax)
+	out.Births = append(out.Births, birth)
 	s.refuseOthers(out)
 }
 

@@ -60,6 +60,17 @@ func TestSplitDividesCounts(t *testing.T) {
 	}
 }
 
+func TestChildInheritsClosedRevision(t *testing.T) {
+	p := newPartsTest(t)
+	p.beginSplit("k035")
+	want := p.replica.state.applied.Revision + 7 // by writes of other shards
+	p.replica.closed.advance(want)
+	child, birth := p.finishSplit()
+	if child.Closing().TakeClosed(&birth.Closed); child.closed.upTo != want {
+		t.Errorf("it has closed %v, and its parent %v", child.closed.upTo, want)
+	}
+}
+
 // If the block at the border has more keys than one part may read, both shards count anew.
 func TestSplitInALargeBlockDropsCounts(t *testing.T) {
 	p := newPartsTest(t)

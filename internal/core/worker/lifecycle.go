@@ -146,6 +146,7 @@ func (l *lifecycle) adopt(now wire.Instant, birth replica.Birth) (bool, error) {
 		return false, fmt.Errorf("shard %v, which was split off: %w", shard, err)
 	}
 	r.InheritCounts(birth.Counts)
+	r.Closing().TakeClosed(&birth.Closed)
 	l.replicas.add(r)
 	r.Members().CaughtUp()
 	r.Postpone()
