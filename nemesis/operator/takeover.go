@@ -93,16 +93,18 @@ func (n *node) peerURL() string {
 }
 
 func (c *cluster) etcdArgs(n *node) []string {
-	line := fmt.Sprintf("etcd --name %s --data-dir %[1]s --listen-client-urls %s "+
-		"--advertise-client-urls %[2]s --listen-peer-urls %s --initial-advertise-peer-urls %[3]s",
-		n.name, n.endpoint, n.peerURL())
+	args := []string{
+		"etcd", "--name", n.name, "--data-dir", n.name,
+		"--listen-client-urls", n.endpoint, "--advertise-client-urls", n.endpoint,
+		"--listen-peer-urls", n.peerURL(), "--initial-advertise-peer-urls", n.peerURL(),
+	}
 	if c.has(withTLS) {
 		for _, port := range []string{"--", "--peer-"} {
-			line += fmt.Sprintf(" %scert-file %s.crt %[1]skey-file %s.key "+
-				"%[1]strusted-ca-file ca.crt %[1]sclient-cert-auth", port, n.name)
+			args = append(args, port+"cert-file", n.name+".crt", port+"key-file", n.name+".key",
+				port+"trusted-ca-file", "ca.crt", port+"client-cert-auth")
 		}
 	}
-	return strings.Fields(line)
+	return args
 }
 
 // checkTakeover expects the sound keys, and all writes of the newest log. It ends the cluster.
