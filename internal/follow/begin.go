@@ -159,7 +159,11 @@ func (s *Store) ignoreSetting(ctx context.Context, m *meeting, rival kv.ClusterI
 // Releases before 0.4.0 did not record all of them.
 func (r *record) letsStay(endpoints []string) bool {
 	return (len(r.Source) > 0 || r.LiftedUnknown) && len(r.Stays) == 0 ||
-		slices.ContainsFunc(endpoints, func(e string) bool { return slices.Contains(r.Stays, e) })
+		overlap(endpoints, r.Stays)
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(e string) bool { return slices.Contains(b, e) })
 }
 
 // settings returns the endpoints that any node has in its settings.

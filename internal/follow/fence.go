@@ -128,7 +128,11 @@ func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 // fenceSelf raises a fence in a primary, or finishes doing so.
 func (s *Store) fenceSelf(ctx context.Context, r *record, f fenceID) (err error) {
 	if r.Mode == wire.ModePrimary {
-		r, err = s.write(ctx, r.draining(f))
+		next := r.draining(f)
+		if s.setting.isApplied() {
+			next.ServedWith = s.cfg.Endpoints
+		}
+		r, err = s.write(ctx, next)
 	}
 	if err == nil {
 		_, err = s.Node.Leases(ctx) // waits for the revocations that have begun

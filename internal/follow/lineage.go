@@ -20,10 +20,11 @@ type lineage struct {
 	Forced bool         `json:"forced,omitempty"`
 	// SourceGone means that the operator has said that Source will not return.
 	SourceGone bool `json:"source_gone,omitempty"`
-	// Cluster is its own ID, and one of IDs. For these and InDoubt, see record.
-	Cluster kv.ClusterID   `json:"cluster,omitempty"`
-	IDs     []kv.ClusterID `json:"ids,omitempty"`
-	InDoubt bool           `json:"in_doubt,omitempty"`
+	// Cluster is its own ID, and one of IDs. For these and the next two, see record.
+	Cluster   kv.ClusterID   `json:"cluster,omitempty"`
+	IDs       []kv.ClusterID `json:"ids,omitempty"`
+	InDoubt   bool           `json:"in_doubt,omitempty"`
+	Confirmed bool           `json:"confirmed,omitempty"`
 	// RestoredAt is that of Layout.
 	RestoredAt kv.Revision `json:"restored_at,omitempty"`
 	// Moves is record.Moves for the standbys of a tenant's cluster.
@@ -43,7 +44,7 @@ func (s *Store) lineage(r *record) lineage {
 		descent: r.descent, State: r.state(), Source: r.Cluster, Fence: r.Fence,
 		Forced: r.Loss != nil || r.Forced, Cluster: s.Standing().Cluster, IDs: s.ownIDs(r),
 		InDoubt: r.InDoubt, RestoredAt: s.layout().RestoredAt, Moves: s.moves(r),
-		SourceGone: r.Left == kv.SourceGone,
+		SourceGone: r.Left == kv.SourceGone, Confirmed: r.Confirmed,
 	}
 }
 

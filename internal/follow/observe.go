@@ -143,9 +143,12 @@ func (s *Store) fenceOld(ctx context.Context, source Source, r *record) error {
 // and what the old source does now.
 func (s *Store) settleSource(
 	ctx context.Context, r *record, req Request,
-) (_ *record, found kv.SourceFence, _ error) {
-	if !r.observes() {
-		return r, r.Left, nil
+) (_ *record, found kv.SourceFence, err error) {
+	if req.Fence {
+		r, err = s.confirm(ctx, r)
+	}
+	if err != nil || !r.observes() {
+		return r, r.Left, err
 	}
 	source, err := s.sourceFor(r)
 	if err == nil && !req.SourceGone {
@@ -168,4 +171,16 @@ func (s *Store) settleSource(
 		r = s.known.Load()
 	}
 	return r, found, err
+}
+
+// confirm records that a forced promotion was no drill: see checkConfirmed.
+func (s *Store) confirm(ctx context.Context, r *record) (*record, error) {
+	for ; r.Mode == wire.ModePrimary && s.lineage(r).Forced && !r.Confirmed; r = s.known.Load() {
+		next := *r
+		next.Confirmed = true
+		if _, err := s.write(ctx, next); err != nil && !errors.Is(err, errSuperseded) {
+			return r, err
+		}
+	}
+	return r, nil
 }

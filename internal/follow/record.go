@@ -77,6 +77,10 @@ type record struct {
 	// Rival is a second primary that the status has reported. A node that starts does not fence the
 	// cluster for it: other nodes may serve, or the operator has disarmed that fence.
 	Rival kv.ClusterID `json:"rival,omitempty"`
+	// ServedWith has the endpoints that were in the settings when a fence stopped its service.
+	ServedWith []string `json:"served_with,omitempty"`
+	// Confirmed means that the operator has asked for the fence after the promotion.
+	Confirmed bool `json:"confirmed,omitempty"`
 	// InDoubt means that it has fenced itself, since another cluster may take its writes.
 	InDoubt bool `json:"in_doubt,omitempty"`
 }

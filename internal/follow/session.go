@@ -115,8 +115,9 @@ func (s *session) checkSource(ctx context.Context, head Head) (err error) {
 		err = errNotSuccessor
 	default:
 		if _, err = s.link.Txn(ctx, probe); err != nil {
-			err = fmt.Errorf("the cluster of --follow is not promoted yet: %w", err)
+			return fmt.Errorf("the cluster of --follow is not promoted yet: %w", err)
 		}
+		err = s.checkConfirmed(ctx, s.link, r)
 	}
 	return err
 }
@@ -125,7 +126,7 @@ func (s *session) checkSource(ctx context.Context, head Head) (err error) {
 func (s *session) claim(mode wire.Mode, head Head) record {
 	next := *s.link.record
 	if next.Mode == wire.ModeFenced {
-		next.Fence = 0
+		next.Fence, next.ServedWith = 0, nil
 	}
 	next.Mode, next.Session, next.Differs = mode, s.cfg.Runtime.Random(), false
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster

@@ -268,7 +268,8 @@ func (s *Store) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(copiedMetric, prometheus.GaugeValue, copied)
 	to <- prometheus.MustNewConstMetric(forwardedMetric, prometheus.CounterValue, float64(total))
 	doubt := 0.0
-	if r := s.known.Load(); r != nil && r.InDoubt || s.settingDoubt() != "" {
+	if r := s.known.Load(); r != nil && r.InDoubt || s.settingDoubt() != "" ||
+		strings.Contains(st.Problem, errUnconfirmed.Error()) {
 		doubt = 1
 	}
 	to <- prometheus.MustNewConstMetric(doubtMetric, prometheus.GaugeValue, doubt)

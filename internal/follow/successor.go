@@ -123,6 +123,24 @@ func hasRaised(ctx context.Context, source Source, f fenceID) bool {
 	return theirs.State == kv.Primary && theirs.Fence == f
 }
 
+var errUnconfirmed = kv.Invalid("the cluster at --follow was promoted by force while this one " +
+	"served, so this one keeps its keys. To make it the standby, run miruvor promote --fence " +
+	"there, which saves them to a file, or move its data directories aside. If that was a drill, " +
+	"stop that cluster. " + adviceToDisarm)
+
+// checkConfirmed returns errUnconfirmed if only a setting that was left in would make a cluster
+// give up its keys. One that served after a forced promotion is not lost, and may have all clients.
+func (s *Store) checkConfirmed(ctx context.Context, successor Source, r *record) error {
+	if !overlap(r.ServedWith, s.cfg.Endpoints) {
+		return nil
+	}
+	theirs, err := askLineage(ctx, successor.Range)
+	if err == nil && theirs.Forced && !theirs.Confirmed {
+		return errUnconfirmed
+	}
+	return err
+}
+
 // followSuccessor is the step of a fenced cluster that has a source.
 func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	if !d.layout().HasSplit {
@@ -138,6 +156,9 @@ func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	}
 	if !hasRaised(ctx, source, r.Fence) {
 		return errNotSuccessor
+	}
+	if err := d.checkConfirmed(ctx, source, r); err != nil {
+		return err
 	}
 	for _, shard := range d.tenantsWith(isNoJob) {
 		if err := d.saveTenant(ctx, shard.ID); err != nil {

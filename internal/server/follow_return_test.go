@@ -125,6 +125,38 @@ func TestRecoveredPrimaryFollowsWithoutSharedKeys(t *testing.T) {
 	a.returnAsStandbyOf(b)
 }
 
+func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
+	t.Parallel()
+	for name, choose := range map[string]func(a, b *cluster){
+		"drill": func(a, b *cluster) {
+			b.stop()
+			a.disarm("")
+			a.put("goes on")
+		},
+		"disaster": func(a, b *cluster) {
+			b.promote(follow.Request{Fence: true})
+			a.awaitObstacle("")
+			a.requireLostWriteSaved()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := switchedPair(t)
+			a.loseTo(b)
+			b.stop()
+			a.start().put("served")
+			b.start()
+			a.awaitDoubt("keeps its keys")
+			a.stop()
+			a.start().awaitDoubt("keeps its keys")
+			if a.awaitFenced(); !strings.Contains(a.metrics(), "\nmiruvor_follow_in_doubt 1") {
+				t.Error("the metrics show no doubt")
+			}
+			choose(a, b)
+		})
+	}
+}
+
 // missSwitch promotes a standby as planned, and stops c with its directory from before that.
 func (c *cluster) missSwitch(to *cluster) {
 	earlier := c.t.TempDir()

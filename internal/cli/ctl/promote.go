@@ -58,7 +58,7 @@ Run it again to see the outcome. (To promote a learner, see miruvor node promote
 	flags.BoolVar(&c.request.Cancel, "cancel", false,
 		"call off a promotion that has not finished, and lift its fence")
 	flags.BoolVar(&c.request.Fence, "fence", false,
-		"after a promotion: fence the old source again")
+		"after a promotion: fence the old source again,\nand let it become the standby")
 	flags.BoolVar(&c.request.SourceGone, "source-gone", false,
 		"after a promotion: the old source is stopped for good,\nso stop watching its fence")
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
