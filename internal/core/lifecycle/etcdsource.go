@@ -62,8 +62,8 @@ func (c comparison) isMajority(counts func(*EtcdState) bool) bool {
 // choose returns the source, or else why there is none and what to do.
 func (c comparison) choose() (source *EtcdState, refusal string) {
 	newest := c.present[0]
-	if newest.Data == nil { // release 0.3.0 is the source if it is the newest, and only then
-		return newest, ""
+	if newest.Data == nil {
+		return nil, explainUncompared(newest.Self)
 	}
 	if refusal = newest.objectToFence(); refusal != "" {
 		return nil, refusal
@@ -112,6 +112,12 @@ func (c comparison) objectToData(m *EtcdState) string {
 	}
 	return fmt.Sprintf("no majority confirms the data of %v (%s). %s", m.Self,
 		strings.Join(c.dissent(m), "; "), adviceConfirm)
+}
+
+// explainUncompared is for a newest member with release 0.3.0, which makes itself the source.
+func explainUncompared(m EtcdMember) string {
+	return fmt.Sprintf("%v has begun with release 0.3.0, which checks neither data nor alarms. "+
+		"Stop it until the others serve; or put its etcd files back, and start this release", m)
 }
 
 func explainDifference(a, b *EtcdState, what string) string {
@@ -181,7 +187,7 @@ func (c comparison) dissent(source *EtcdState) (list []string) {
 			add("%v is corrupt: its %s differ from the majority's, and are not used", m.Self, what)
 		case passwordsDiffer(source, m):
 			add("%v has other hashes of passwords, which are not used. That is normal only for "+
-				"passwords that etcd 3.4 has set", m.Self)
+				"passwords that etcd 3.4 has set. Check that all users can sign in", m.Self)
 		case areComparable(source, m):
 		case m.isRestored():
 			add("%v was not compared: it has another snapshot", m.Self)

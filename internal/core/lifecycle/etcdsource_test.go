@@ -110,7 +110,7 @@ func TestComparison(t *testing.T) {
 		{"lags stuck, ok, down", "catch up with m2"},
 		{"lags, lags, down", "catch up with m2"},
 		{"lags stuck, reading, down", "m2 to read its data"},
-		{"lags stuck, ok, 0.3.0", third},
+		{"lags stuck, ok, 0.3.0", "checks neither"},
 		{"ok, lags, lags stuck", "m3 to read its data"},
 		{"later ok, lags, lags stuck", "source [m3 at m3 was not compared"},
 		{"ok, lags, lags far", "source [m3 at m3 was not compared"},
@@ -147,7 +147,7 @@ func TestComparison(t *testing.T) {
 		{"lags fence, ok, ok", third},
 		{"forced fence", "stop: etcd was fenced"},
 
-		{"ok, ok, 0.3.0", third},
+		{"ok, ok, 0.3.0", "checks neither"},
 		{"ok, lags 0.3.0, lags", "source [m2 at m2 was not compared"},
 		{"ok, lags 0.3.0, down", "no majority confirms"},
 		{"ok, 0.3.0, value", "no majority shows"},
@@ -169,8 +169,8 @@ func TestComparisonOfPasswords(t *testing.T) {
 	})
 }
 
-func TestAnAlarmNeedsASourceThatHasCompared(t *testing.T) {
-	e := Election{Own: *describedMember(EtcdMember{ID: 1}, []string{"alarm-2"})}
+func TestTheSourceMustHaveCompared(t *testing.T) {
+	e := Election{Own: *describedMember(EtcdMember{ID: 1}, nil)}
 	members := []EtcdMember{e.Own.Self, {ID: 2, Peer: "m2", Position: e.Own.Self.Position}}
 	for _, compared := range []bool{false, true} {
 		decided := &Takeover{Source: 2, Members: members, Compared: compared}

@@ -148,7 +148,6 @@ func (e *Election) decide(now wire.Instant, t *Takeover, c comparison) ElectionS
 func (e *Election) follow(address string, a EtcdAnswer) ElectionStep {
 	at := e.Own.Self.Position
 	source, _ := a.Takeover.Member(a.Takeover.Source)
-	_, isAlarmed := e.Own.findAlarm(isCorrupt)
 	switch self, listed := a.Takeover.Member(e.Own.Self.ID); {
 	case !listed && a.Founded:
 		return ElectionStep{Stop: kv.Because(ErrRemoved, "the cluster at %s has taken over etcd's "+
@@ -161,9 +160,8 @@ func (e *Election) follow(address string, a EtcdAnswer) ElectionStep {
 			"directory changed. Stop it, and restore it too, or put etcd's files back", address)}
 	case !a.Founded && (!listed || at.compare(source.Position) > 0):
 		return ElectionStep{Waiting: fmt.Sprintf("a majority to accept the data of %v", source)}
-	case !a.Founded && !a.Takeover.Compared && isAlarmed:
-		return ElectionStep{Waiting: fmt.Sprintf("an operator: etcd has an alarm CORRUPT, which "+
-			"release 0.3.0 at %s ignores. Stop that member until the others serve", address)}
+	case !a.Founded && !a.Takeover.Compared:
+		return ElectionStep{Waiting: "an operator: " + explainUncompared(source)}
 	}
 	return ElectionStep{Takeover: a.Takeover, From: address}
 }

@@ -22,7 +22,7 @@ func TestElection(t *testing.T) {
 		return EtcdAnswer{State: own}
 	}
 	decided := func(founded bool, members ...EtcdMember) EtcdAnswer {
-		return EtcdAnswer{Takeover: &Takeover{Source: 2, Members: members}, Founded: founded}
+		return EtcdAnswer{Takeover: &Takeover{Compared: true, Source: 2, Members: members}, Founded: founded}
 	}
 	down := EtcdAnswer{Err: errors.New("down")}
 	restored := state(2, 3)

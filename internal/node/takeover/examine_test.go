@@ -99,6 +99,7 @@ func TestMembersThatLagCheckTheNewest(t *testing.T) {
 		"a role":       {2, addRole("r"), addRole("s"), "different users"},
 		"a digest":     {2, addUser("s", "d"), addUser("s", "x"), "different passwords"},
 		"a salt":       {2, addUser("s", "d"), addUser("x", "d"), "different passwords"},
+		"no hash":      {2, addUser("s", "d"), addUser("x", "\x00"), "different users"},
 		"etcd 3.4":     {2, addUser("s", "d"), addUser("x", "y"), "m2 is the source"},
 	} {
 		t.Run(name, func(t *testing.T) {
