@@ -13,6 +13,7 @@ import (
 var floors = map[string]int{
 	"internal/kv":                0,  // vocabulary
 	"internal/pace":              0,  // how fast background work runs
+	"internal/event":             0,  // marks the log messages that are events
 	"internal/core/wire":         0,  // what nodes say to each other
 	"internal/core/cost":         0,  // how long work takes
 	"internal/loadgen":           0,  // when the calls of a benchmark start
