@@ -22,7 +22,8 @@ func TestElection(t *testing.T) {
 		return EtcdAnswer{State: own}
 	}
 	decided := func(founded bool, members ...EtcdMember) EtcdAnswer {
-		return EtcdAnswer{Takeover: &Takeover{Compared: true, Source: 2, Members: members}, Founded: founded}
+		takeover := &Takeover{Compared: true, Source: 2, Members: members}
+		return EtcdAnswer{Takeover: takeover, Founded: founded}
 	}
 	down := EtcdAnswer{Err: errors.New("down")}
 	restored := state(2, 3)
