@@ -100,6 +100,8 @@ type Status struct {
 	Storage StorageStatus `json:"storage"`
 	// Alarms are the alarms known to the node.
 	Alarms []Alarm `json:"alarms,omitempty"`
+	// Findings are the faults of all nodes, as this one knows them.
+	Findings []Finding `json:"findings,omitempty"`
 	// Certificates say when the node's certificates expire.
 	Certificates []Certificate `json:"certificates,omitempty"`
 	// Backups describe the cluster's automatic backups, nil if this node makes none.

@@ -56,6 +56,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	default:
 	}
 	out := sink{ch}
+	out.findings(c.n)
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
 	listed := map[kv.ShardID]bool{}

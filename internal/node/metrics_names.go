@@ -37,6 +37,8 @@ func describe(name, help string, labels ...string) metric {
 var (
 	failuresSurvived = declare("failures_survived",
 		"How many more nodes may fail, whichever they are, while all shards keep a majority.")
+	findingCount = declare("findings",
+		"Faults of a node, as this node knows them.", "kind", "node")
 	votingMembers = declare("voting_members",
 		"Members of the cluster that are not learners, drained or leaving.")
 	shardLeader = declare("shard_leader_node",

@@ -25,6 +25,7 @@ type Node struct {
 	*statusRounds
 	*clusterAdmin
 	space       *space
+	monitor     *monitor
 	membership  *membership
 	mapKeeper   *mapKeeper
 	snapshots   *snapshotSender
@@ -119,6 +120,7 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	n.space = &space{resources: r}
+	n.monitor = &monitor{node: n}
 	n.membership = newMembership(r)
 	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.store = &store{
@@ -159,6 +161,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards.Subscribe(n.updateTenants)
 	n.shards.Subscribe(n.tenantModes.mapChanged)
 	n.Answer(tenantsTopic, n.answerTenants)
+	n.monitor.open()
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,
 		Origin:   n.dir.Desc.Origin(),
@@ -201,6 +204,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	})
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.answerTopics)
+	n.running.Go(n.monitor.run)
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)

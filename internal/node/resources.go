@@ -33,6 +33,7 @@ type resources struct {
 	systemState systemState
 	completers  completers
 	measured    *measured
+	findings
 	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.

@@ -26,7 +26,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
-		Tenants: m.TenantsStatus(n.isRunning),
+		Tenants: m.TenantsStatus(n.isRunning), Findings: slices.Clone(n.Findings()),
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()

@@ -45,6 +45,7 @@ const (
 	NegativeLeases
 	KeysChangedTwice
 	TokenNonces
+	Findings
 	LargeTxnDeletes
 	LongKeys
 	TenantRoles
@@ -137,6 +138,7 @@ var table = [count]row{
 		refusal: "a transaction can put and delete the same key", barsDowngrade: true, format: 5,
 	},
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
+	Findings:    {name: "findings of a node's health", level: Level040, needs: Server},
 	LargeTxnDeletes: {
 		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
 		barsDowngrade: true, format: 5,

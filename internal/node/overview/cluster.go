@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -43,6 +44,8 @@ type View struct {
 	Serves bool `json:"serves"`
 	// Survives is how many more arbitrary node failures all shards can tolerate.
 	Survives int `json:"failures_survived"`
+	// Findings are the faults that the nodes have found. Troubles describes them too.
+	Findings health.Findings `json:"findings,omitempty"`
 	// Troubles are the problems, in words, the worst first.
 	Troubles []string `json:"troubles"`
 	// Advice has a remedy for each of Troubles, "" if its text has it.
@@ -155,7 +158,7 @@ type Replica struct {
 
 // Merge merges the answers of the nodes. At least one must have answered.
 func Merge(answers []Answer) View {
-	t := View{Nodes: mergeNodes(answers)}
+	t := View{Nodes: mergeNodes(answers), Findings: health.Merge(statusAnswers(answers))}
 	names := map[kv.NodeID]string{}
 	for _, node := range t.Nodes {
 		names[node.ID] = node.Name

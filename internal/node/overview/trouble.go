@@ -38,6 +38,7 @@ func (t *View) diagnose(answers []Answer) {
 		t.report("%s", text)
 	}
 	t.diagnoseAlarms()
+	t.diagnoseFindings()
 	t.diagnoseLinks(answers)
 	t.diagnoseNodes()
 	t.diagnoseMerges()

@@ -33,11 +33,7 @@ func (t *View) assess(answers []Answer) *placement.Safety {
 			m.System.Merged = append(m.System.Merged, merged)
 		}
 	}
-	reported := make([]kv.StatusAnswer, len(answers))
-	for i, a := range answers {
-		reported[i] = kv.StatusAnswer{Node: a.Status.Node, Status: a.Status, Err: a.Err}
-	}
-	return placement.Assess(&m, placement.NewReports(reported))
+	return placement.Assess(&m, placement.NewReports(statusAnswers(answers)))
 }
 
 // remaining returns why a leaving or drained node must not be switched off yet, "" if it may.

@@ -33,6 +33,7 @@ var floors = map[string]int{
 	"internal/core/keyspace":     1,  // every byte in the engine
 	"internal/core/rangestat":    1,  // how many keys a range has
 	"internal/core/feature":      1,  // what a cluster of several releases may use
+	"internal/core/health":       1,  // which nodes work
 	"internal/core/readplan":     1,  // which replica serves a read
 	"internal/core/timing":       1,  // how long to wait for other nodes
 	"internal/core/stopwatch":    1,  // the stages of a request

@@ -1,0 +1,45 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// rules lists each rule with the kinds that it finds.
+var rules = []struct {
+	find  func(*Cluster) Findings
+	kinds []kv.FindingKind
+}{
+	{findMissing, []kv.FindingKind{NodeDown, NodeSilent}},
+}
+
+// Find returns the faults that the reports show.
+func Find(c *Cluster) (found Findings) {
+	for _, rule := range rules {
+		found = append(found, rule.find(c)...)
+	}
+	return found.sorted()
+}
+
+// Kinds returns all kinds of findings.
+func Kinds() (kinds []kv.FindingKind) {
+	for _, rule := range rules {
+		kinds = append(kinds, rule.kinds...)
+	}
+	return kinds
+}
+
+// Merge joins the findings in the statuses of several nodes. A node that has given its status is
+// not missing, whatever the others last saw.
+func Merge(answers []kv.StatusAnswer) (found Findings) {
+	answered := map[kv.NodeID]bool{}
+	for i := range answers {
+		if a := &answers[i]; a.Err == nil {
+			answered[a.Node], found = true, append(found, a.Status.Findings...)
+		}
+	}
+	return slices.DeleteFunc(found, func(f kv.Finding) bool {
+		return IsMissing(f) && answered[f.Node]
+	}).sorted()
+}

@@ -1,0 +1,61 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Findings are the faults of a cluster, ordered by node. They are replaced, never changed.
+type Findings []kv.Finding
+
+// sorted sorts in place, and keeps the first report of each fault.
+func (fs Findings) sorted() Findings {
+	slices.SortStableFunc(fs, kv.Finding.Compare)
+	return slices.CompactFunc(fs, func(f, g kv.Finding) bool { return f.Compare(g) == 0 })
+}
+
+// Has reports whether a node has a finding of a kind.
+func (fs Findings) Has(node kv.NodeID, kind kv.FindingKind) bool {
+	return fs.any(node, func(f kv.Finding) bool { return f.Kind == kind })
+}
+
+// CountsForQuorum reports whether a shard can rely on its replica on a node.
+func (fs Findings) CountsForQuorum(node kv.NodeID, shard kv.ShardID) bool {
+	return !fs.any(node, func(f kv.Finding) bool {
+		return f.Severity == kv.SeverityFailed && (f.Shard == nil || *f.Shard == shard)
+	})
+}
+
+// MayLead reports whether a node should be given leaderships and replicas.
+func (fs Findings) MayLead(node kv.NodeID) bool {
+	return !fs.any(node, func(f kv.Finding) bool {
+		return f.Severity != kv.SeverityWarning && f.Shard == nil
+	})
+}
+
+// MayRunJobs reports whether a node should run a job of the cluster, such as the backup. If no node
+// should, the job must run all the same.
+func (fs Findings) MayRunJobs(node kv.NodeID) bool { return fs.MayLead(node) }
+
+// WhyUnready returns the cause for which a node fails its health checks, "" if there is none.
+func (fs Findings) WhyUnready(node kv.NodeID) string {
+	for _, f := range fs {
+		if f.Node == node && f.Unready {
+			return f.Cause
+		}
+	}
+	return ""
+}
+
+// Without returns the findings that others lacks.
+func (fs Findings) Without(others Findings) Findings {
+	return slices.DeleteFunc(slices.Clone(fs), func(f kv.Finding) bool {
+		_, has := slices.BinarySearchFunc(others, f, kv.Finding.Compare)
+		return has
+	})
+}
+
+func (fs Findings) any(node kv.NodeID, is func(kv.Finding) bool) bool {
+	return slices.ContainsFunc(fs, func(f kv.Finding) bool { return f.Node == node && is(f) })
+}

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// healthTopic asks a node for its health.Facts.
+const healthTopic = "health"
+
+// monitor runs the node's health.Monitor. It waits for no worker and no disk.
+type monitor struct {
+	node *Node
+
+	mu   sync.Mutex // guards the fields below
+	core *health.Monitor
+	// listeners has the functions of OnFindings.
+	listeners []func(begun, ended health.Findings)
+}
+
+// findings has the result of the monitor's last round.
+type findings struct {
+	found atomic.Pointer[health.Findings]
+}
+
+// Findings returns the faults of all nodes, as this one knows them. It does not block.
+func (f *findings) Findings() health.Findings {
+	if found := f.found.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
+
+// OnFindings adds a function that is called when findings begin or end. It must not block.
+func (n *Node) OnFindings(f func(begun, ended health.Findings)) {
+	n.monitor.mu.Lock()
+	defer n.monitor.mu.Unlock()
+	n.monitor.listeners = append(n.monitor.listeners, f)
+}
+
+// open makes the monitor answer, once the node has its ID.
+func (m *monitor) open() {
+	m.core = health.NewMonitor(m.node.cfg.hooks.clock(), m.node.self.ID)
+	m.node.Answer(healthTopic, m.answer)
+}
+
+// facts returns what the node reports now.
+func (m *monitor) facts() health.Facts {
+	m.mu.Lock()
+	facts := m.core.Facts()
+	m.mu.Unlock()
+	return facts
+}
+
+func (m *monitor) answer([]byte) []byte {
+	data, err := json.Marshal(m.facts())
+	if err != nil {
+		panic(err) // a struct of numbers and strings always has a JSON form
+	}
+	return data
+}
+
+// run makes rounds until the node stops.
+func (m *monitor) run() {
+	for sleep(m.node.stopping, health.Interval) {
+		in := m.measure()
+		m.mu.Lock()
+		probes := m.core.Round(m.node.cfg.hooks.clock(), in)
+		m.mu.Unlock()
+		for _, p := range probes {
+			m.node.running.Go(func() { m.probe(p) })
+		}
+		m.publish(in)
+	}
+}
+
+func (m *monitor) measure() *health.Measured {
+	n := m.node
+	in := &health.Measured{Election: n.cfg.Timers.Election()}
+	peers := n.membership.state().peers
+	for _, node := range n.nodes() {
+		in.Members = append(in.Members, health.Member{
+			Node: node.ID, Name: kv.NodeName(node.ID, node.Name),
+			Connected: n.transport.Connected(node.ID),
+			Old:       !feature.Findings.In(peers[node.ID].Level),
+		})
+	}
+	return in
+}
+
+// probe sends a probe, and passes on its answer.
+func (m *monitor) probe(p health.Probe) {
+	n := m.node
+	ctx, cancel := context.WithTimeout(n.stopping, n.cfg.Timers.Beyond(3*time.Second))
+	defer cancel()
+	var facts *health.Facts
+	data, err := n.askTopic(ctx, p.To, &wire.StatusRequest{Topic: healthTopic})
+	if err == nil {
+		err = json.Unmarshal(data, &facts)
+	}
+	if err != nil && !errors.Is(err, errNoTopic) {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.core.Answered(n.cfg.hooks.clock(), p, facts)
+}
+
+// publish replaces the findings, and reports those that begin or end.
+func (m *monitor) publish(in *health.Measured) {
+	before, own := m.node.Findings(), m.facts()
+	m.mu.Lock()
+	found, listeners := health.Find(m.core.Cluster(in, own)), m.listeners
+	m.mu.Unlock()
+	m.node.found.Store(&found)
+	if begun, ended := found.Without(before), before.Without(found); len(begun)+len(ended) > 0 {
+		for _, tell := range listeners {
+			tell(begun, ended)
+		}
+	}
+}
+
+// findings counts the findings of each kind, and lists their nodes.
+func (s sink) findings(n *Node) {
+	found := n.Findings()
+	for _, kind := range health.Kinds() {
+		nodes := map[kv.NodeID]int{n.self.ID: 0}
+		for _, f := range found {
+			if f.Kind == kind {
+				nodes[f.Node]++
+			}
+		}
+		for node, count := range nodes {
+			s.put(findingCount, float64(count), string(kind), node.String())
+		}
+	}
+}
