@@ -12,6 +12,9 @@ import (
 type Facts struct {
 	// Started tells the node's processes apart.
 	Started wire.Instant `json:"started"`
+	// Wall is the wall clock as the node answers, in Unix nanoseconds.
+	Wall   int64 `json:"wall,omitempty"`
+	Backup Job   `json:"backup,omitzero"`
 }
 
 // Report is what one node knows of another, or of itself.
@@ -33,6 +36,8 @@ type Cluster struct {
 	Reports []Report
 	// Election is the election timeout in effect.
 	Election time.Duration
+	// Clocks is set by Clock.Round, while some differ.
+	Clocks Offsets
 }
 
 // reporting yields the reports that have facts.

@@ -12,6 +12,8 @@ var rules = []struct {
 	kinds []kv.FindingKind
 }{
 	{findMissing, []kv.FindingKind{NodeDown, NodeSilent}},
+	{findClocks, []kv.FindingKind{ClockWrong, ClocksDiffer}},
+	{findJobs, []kv.FindingKind{BackupStuck, BackupFailing}},
 }
 
 // Find returns the faults that the reports show.
