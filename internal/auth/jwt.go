@@ -52,9 +52,10 @@ func (j *JWT) sign(user string, revision uint64, expiry time.Time) (string, erro
 
 // verify returns the user that a token names, and the revision of the users and roles that
 // it was made at. It returns ErrToken if the token is not valid.
-func (j *JWT) verify(token string) (user string, revision uint64, err error) {
+func (j *JWT) verify(token string, now time.Time) (user string, revision uint64, err error) {
 	claims, err := j.claims(token)
-	if err != nil || jwt.NewValidator().Validate(claims) != nil {
+	clock := jwt.WithTimeFunc(func() time.Time { return now })
+	if err != nil || jwt.NewValidator(clock).Validate(claims) != nil {
 		return "", 0, ErrToken
 	}
 	user, isText := claims[claimUser].(string)
@@ -66,8 +67,8 @@ func (j *JWT) verify(token string) (user string, revision uint64, err error) {
 }
 
 // caller returns the user of a token.
-func (j *JWT) caller(t *Tables, token string) (caller, error) {
-	name, revision, err := j.verify(token)
+func (j *JWT) caller(t *Tables, token string, now time.Time) (caller, error) {
+	name, revision, err := j.verify(token, now)
 	if err != nil {
 		return caller{}, err
 	}

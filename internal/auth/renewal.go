@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -107,7 +108,7 @@ func (r *renewals) sync(ctx context.Context, records kv.RecordStore) error {
 	for id, expiry := range stored {
 		all[id] = later(all[id], expiry)
 	}
-	data := all.encode(time.Now())
+	data := all.encode(sched.Now(records))
 	version, err := records.ReplaceRecord(ctx, kv.RecordTokens, version, data)
 	if err != nil {
 		return err
@@ -163,7 +164,7 @@ func (k *Keeper) useToken(tables *Tables, s *session) (User, error) {
 		return User{}, err
 	}
 	accepted := &s.root().tokenAccepted
-	if k.renewals.renew(&t, time.Now(), k.policy.tokenTTL()) {
+	if k.renewals.renew(&t, sched.Now(k.records), k.policy.tokenTTL()) {
 		accepted.Store(true)
 	}
 	if !accepted.Load() {

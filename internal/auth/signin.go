@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // signIn checks a password by the newest users or, without a quorum, by the last known ones. That
@@ -60,7 +61,7 @@ func (k *Keeper) issueToken(
 		k.log.Warn("a wrong password was given", "user", name)
 		return "", err
 	}
-	expiry := time.Now().Add(k.policy.tokenTTL())
+	expiry := sched.Now(k.records).Add(k.policy.tokenTTL())
 	if k.policy.JWT != nil {
 		return k.policy.JWT.sign(u.Name, v.tables.Revision, expiry)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // view is an immutable snapshot of the users, roles and tenants.
@@ -83,7 +84,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	case c == Credentials{Tenant: c.Tenant}:
 		err = ErrNoCredentials
 	case c.Token != "" && k.policy.JWT != nil:
-		return k.policy.JWT.caller(&v.tables, c.Token)
+		return k.policy.JWT.caller(&v.tables, c.Token, sched.Now(k.records))
 	case c.Token != "":
 		u, err = k.useToken(&v.tables, sessionOf(ctx))
 	case c.User != "":

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
@@ -109,7 +110,7 @@ func (j *Journal) run(ctx context.Context) {
 		select {
 		case <-time.After(catalogInterval):
 		case <-j.finishing:
-			j.end = time.Now().UTC().Truncate(time.Millisecond)
+			j.end = j.now().Truncate(time.Millisecond)
 		case <-ctx.Done():
 			return
 		}
@@ -125,9 +126,17 @@ func (j *Journal) run(ctx context.Context) {
 	}
 }
 
+// now is never before the last read of the catalog, so the journal's times ascend.
+func (j *Journal) now() time.Time {
+	if now := sched.Now(j.host).UTC(); now.After(j.seen) {
+		return now
+	}
+	return j.seen
+}
+
 // readCatalog records the users and tenants, if they may have changed.
 func (j *Journal) readCatalog(ctx context.Context) (changed bool, _ error) {
-	began, mapVersion := time.Now().UTC(), j.host.ShardMap().Version()
+	began, mapVersion := j.now(), j.host.ShardMap().Version()
 	record, err := j.host.Record(ctx, kv.RecordAuth, j.usersVersion)
 	if err != nil {
 		return false, err
@@ -145,7 +154,7 @@ func (j *Journal) readCatalog(ctx context.Context) (changed bool, _ error) {
 		return false, err
 	}
 	now := newCatalog(tables, shards)
-	change := catalogChange{j.seen, time.Now().UTC(), now.since(j.catalog)}
+	change := catalogChange{j.seen, j.now(), now.since(j.catalog)}
 	j.measureRoom(ctx)
 	err = j.changes.append(func(out *writer) error { return out.json(kindCatalog, change) })
 	if err != nil {
@@ -182,7 +191,7 @@ func (j *Journal) readTenants(ctx context.Context) {
 		return
 	}
 	j.measureRoom(ctx)
-	began, isLast := time.Now().UTC(), !j.end.IsZero()
+	began, isLast := j.now(), !j.end.IsZero()
 	shards, _ := j.host.TenantShards(ctx, true) // their spans then end earlier
 	for i := range shards {
 		t, state := j.tenants[shards[i].ID], &shards[i].State

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -53,7 +54,7 @@ func (t *tenantTrack) read(
 		return err
 	}
 	store := tenant.(TenantStore)
-	s := Span{Name: t.tenant.Name, Shard: t.tenant.Shard, Time: time.Now().UTC()}
+	s := Span{Name: t.tenant.Name, Shard: t.tenant.Shard, Time: sched.Now(host).UTC()}
 	mode, err := ModeOf(ctx, store)
 	if err != nil || mode.Mode == wire.ModeCopying {
 		return cmp.Or(err, errCopying)

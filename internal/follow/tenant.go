@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -201,3 +202,6 @@ func (s *Store) RequestTimes(ctx context.Context) {
 		n.RequestTimes(ctx)
 	}
 }
+
+// Now implements sched.Clock, with the time of the node.
+func (s *Store) Now() time.Time { return sched.Now(s.Node) }

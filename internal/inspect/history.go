@@ -157,7 +157,7 @@ func (h *historyJob) report(ctx context.Context) (*kvjson.History, error) {
 	if len(h.changes) == 0 {
 		return r, nil
 	}
-	times, err := timeline.Read(ctx, h.Cluster, h.changes[len(h.changes)-1].revision)
+	times, err := timeline.Recorded(ctx, h.Cluster, h.changes[len(h.changes)-1].revision)
 	if err != nil {
 		return nil, err
 	}

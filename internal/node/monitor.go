@@ -58,6 +58,8 @@ func (m *monitor) facts() health.Facts {
 	m.mu.Lock()
 	facts := m.core.Facts()
 	m.mu.Unlock()
+	_, facts.Wall = m.node.wall.read()
+	facts.Backup = m.node.backups.Job()
 	return facts
 }
 
@@ -103,12 +105,16 @@ func (m *monitor) probe(p health.Probe) {
 	ctx, cancel := context.WithTimeout(n.stopping, n.cfg.Timers.Beyond(3*time.Second))
 	defer cancel()
 	var facts *health.Facts
+	asked := time.Now()
 	data, err := n.askTopic(ctx, p.To, &wire.StatusRequest{Topic: healthTopic})
 	if err == nil {
 		err = json.Unmarshal(data, &facts)
 	}
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return
+	}
+	if facts != nil {
+		n.wall.answered(p.To, asked, facts.Wall)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,8 +125,10 @@ func (m *monitor) probe(p health.Probe) {
 func (m *monitor) publish(in *health.Measured) {
 	before, own := m.node.Findings(), m.facts()
 	m.mu.Lock()
-	found, listeners := health.Find(m.core.Cluster(in, own)), m.listeners
+	cluster, listeners := m.core.Cluster(in, own), m.listeners
 	m.mu.Unlock()
+	m.compareClocks(cluster)
+	found := health.Find(cluster)
 	m.node.found.Store(&found)
 	if begun, ended := found.Without(before), before.Without(found); len(begun)+len(ended) > 0 {
 		for _, tell := range listeners {

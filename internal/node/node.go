@@ -119,6 +119,7 @@ func (n *Node) awaitOpened(opened <-chan error) error {
 func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
+	r.wall.offset = r.cfg.hooks.wallOffset
 	n.space = &space{resources: r}
 	n.monitor = &monitor{node: n}
 	n.membership = newMembership(r)
@@ -205,6 +206,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.answerTopics)
 	n.running.Go(n.monitor.run)
+	n.running.Go(n.monitor.compareFirst)
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)

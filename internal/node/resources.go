@@ -34,6 +34,7 @@ type resources struct {
 	completers  completers
 	measured    *measured
 	findings
+	wall wallClock
 	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.

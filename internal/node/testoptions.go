@@ -20,6 +20,8 @@ type testHooks struct {
 	dial    transport.Dialer
 	bounds  replica.Bounds
 	watches watch.Bounds
+	// wallOffset is TestOptions.WallOffset.
+	wallOffset func() time.Duration
 	// electionTicks replaces the default of replica.DefaultTiming: with many, a busy
 	// machine does not look like a dead leader.
 	electionTicks int
@@ -45,6 +47,8 @@ type TestOptions struct {
 	Files vfs.FS
 	// Clock never goes back. It is read from any goroutine.
 	Clock func() wire.Instant
+	// WallOffset is added to the date that the node reads, on any goroutine.
+	WallOffset func() time.Duration
 	// Dial connects to other nodes.
 	Dial transport.Dialer
 	// LogKeepEntries is the number of log entries that a shard keeps for slow
@@ -57,7 +61,7 @@ type TestOptions struct {
 // SetTestOptions applies o.
 func (c *Config) SetTestOptions(o TestOptions) {
 	c.hooks = testHooks{
-		fs: o.Files, clock: o.Clock, dial: o.Dial,
+		fs: o.Files, clock: o.Clock, dial: o.Dial, wallOffset: o.WallOffset,
 		memtableBytes: uint64(o.PartBytes), segmentBytes: o.PartBytes,
 	}
 	if o.LogKeepEntries > 0 {

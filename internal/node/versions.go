@@ -30,13 +30,15 @@ func (s *store) ListVersions(
 	return r.Versions, nil
 }
 
-// LastAssigned returns the cluster's revision if this node assigns revisions, else 0, and when
-// that was so. It sends no message.
+// LastAssigned returns the cluster's revision if this node assigns revisions and knows the time,
+// else 0, and when that was so. It sends no message.
 func (n *Node) LastAssigned(ctx context.Context) (last kv.Revision, at time.Time) {
 	if threads := n.threads.get(); len(threads) > 0 {
 		t := threads[worker.Slot{Count: len(threads)}.Of(n.shards.Map().Oracle())]
 		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
-			last, at = w.LastAssigned(), time.Now()
+			if now, trust := n.Time(); trust.MayRecord() {
+				last, at = w.LastAssigned(), now
+			}
 		})
 	}
 	return last, at
@@ -49,7 +51,10 @@ func (n *Node) EachLedTenant(ctx context.Context, visit func(kv.ShardID, kv.Revi
 	}
 	for _, t := range n.threads.get() {
 		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
-			at := time.Now()
+			at, trust := n.Time()
+			if !trust.MayRecord() {
+				return
+			}
 			w.EachLedTenant(func(tenant kv.ShardID, last kv.Revision) { visit(tenant, last, at) })
 		})
 	}

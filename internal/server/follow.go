@@ -31,7 +31,10 @@ type followingNode struct {
 	auth.LocalLeases
 }
 
-var _ auth.Host = followingNode{}
+var (
+	_ auth.Host   = followingNode{}
+	_ sched.Clock = followingNode{}
+)
 
 // hostCalls is the part of auth.Host that only the node has.
 type hostCalls interface {

@@ -170,6 +170,12 @@ func (k *keptFiles) finish(part string, kind keptKind, rev kv.Revision) (_ strin
 	defer k.mu.Unlock()
 	defer k.list()
 	earlier, path := k.like(kind), k.freePath(kind, rev)
+	// The files are ordered by their times, so these must ascend whatever the clock does.
+	if n := len(earlier); n > 0 && earlier[n-1].written.After(time.Now()) {
+		if err := os.Chtimes(part, time.Time{}, earlier[n-1].written.Add(time.Second)); err != nil {
+			return "", err
+		}
+	}
 	if err := errors.Join(os.Rename(part, path), fsync.Dir(vfs.Default, k.dir)); err != nil {
 		return "", err
 	}

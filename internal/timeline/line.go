@@ -8,10 +8,12 @@
 //
 // Invariants:
 //
-//  1. In a Line, revisions ascend and the spans of time do not overlap.
-//  2. A revision was written within its sample's span, by the clock of the node that assigned it.
+//  1. In a Line, revisions ascend. So do the spans of time, except at a setback of all clocks.
+//     Only the records and Recorded have setbacks (decision 61).
+//  2. A revision was written within its sample's span, by the clocks of a majority of the nodes.
 //     A lost or merged sample makes a span longer, never wrong.
 //  3. Nothing is written while the revision stays the same.
+//  4. No clock changes the samples that are recorded.
 package timeline
 
 import (
@@ -41,14 +43,17 @@ func (l Line) Last() Sample {
 	return l[len(l)-1]
 }
 
-// Add appends samples. Each replaces those that contradict it, as after a clock was set back.
+// Add appends samples. Each replaces those of the same or a later revision.
 func (l Line) Add(samples ...Sample) Line {
 	for _, s := range samples {
-		for len(l) > 0 && (l.Last().Revision >= s.Revision || l.Last().To > s.To) {
+		for len(l) > 0 && l.Last().Revision >= s.Revision {
 			s.From, l = min(s.From, l.Last().From), l[:len(l)-1]
 		}
-		if s.From > s.To || s.From < l.Last().To {
-			s.From = l.Last().To
+		switch last := l.Last(); {
+		case l.isSetBack(s) && (s.From == 0 || s.From > s.To):
+			s.From = s.To
+		case !l.isSetBack(s) && (s.From > s.To || s.From < last.To):
+			s.From, s.To = last.To, max(s.To, last.To)
 		}
 		l = append(l, s)
 	}
@@ -91,7 +96,8 @@ type Moment struct {
 	PrecisionSeconds float64     `json:"precision_seconds"`
 }
 
-// At returns the revision at a time, or kv.ErrInvalid if the line begins later.
+// At returns the revision at a time, or kv.ErrInvalid if the line begins later. It must have no
+// setbacks.
 func (l Line) At(t time.Time) (Moment, error) {
 	ms := t.UnixMilli()
 	next := sort.Search(len(l), func(i int) bool { return l[i].To > ms })
@@ -122,14 +128,20 @@ func (m Moment) String() string {
 }
 
 // thin merges neighbors until at most so many samples are left, two at least. The span of a merged
-// sample is in proportion to its age.
+// sample is in proportion to its age. A jump of the clock adds at most an hour to that.
 func (l Line) thin(most int) Line {
-	now := l.Last().To
 	for share := 1 / float64(most); len(l) > most; share *= 1.5 {
-		kept := l[:2] // the first tells where the line begins
+		age := int64(1)
+		for i := 2; i < len(l); i++ {
+			age += l[i].since(l[i-1])
+		}
+		kept, before := l[:2], l[1] // the first tells where the line begins
 		for _, s := range l[2:] {
-			if last := &kept[len(kept)-1]; float64(s.To-last.From) <= share*float64(now-s.To+1) {
-				last.Revision, last.To = s.Revision, s.To
+			age, before = age-s.since(before), s
+			last := &kept[len(kept)-1]
+			both := Sample{s.Revision, min(last.From, s.From), max(last.To, s.To)}
+			if float64(both.To-both.From) <= share*float64(age) {
+				*last = both
 			} else {
 				kept = append(kept, s)
 			}
@@ -139,13 +151,17 @@ func (l Line) thin(most int) Line {
 	return l
 }
 
+func (s Sample) since(before Sample) int64 {
+	return min(max(s.To-before.To, 0), time.Hour.Milliseconds())
+}
+
 // Encode returns three uvarints for each sample: the growth of the revision, the time from the
-// previous sample's To until From, and that from From until To.
+// previous sample's To until From, modulo timeCycle, and that from From until To.
 func (l Line) Encode() (data []byte) {
 	var last Sample
 	for _, s := range l {
 		data = binary.AppendUvarint(data, uint64(s.Revision-last.Revision))
-		data = binary.AppendUvarint(data, uint64(s.From-last.To))
+		data = binary.AppendUvarint(data, uint64(s.From-last.To)%timeCycle)
 		data = binary.AppendUvarint(data, uint64(s.To-s.From))
 		last = s
 	}
@@ -163,8 +179,9 @@ func Decode(data []byte) (l Line, _ error) {
 	}
 	for len(data) > 0 {
 		last := l.Last()
-		s := Sample{Revision: kv.Revision(after(int64(last.Revision))), From: after(last.To)}
-		if s.To = after(s.From); !ok || s.Revision == last.Revision {
+		s := Sample{Revision: kv.Revision(after(int64(last.Revision)))}
+		s.From = after(last.To) % timeCycle
+		if s.To = after(s.From); !ok || s.To >= timeCycle || s.Revision == last.Revision {
 			return nil, fmt.Errorf("%w: sample %d of the times of revisions", kv.ErrCorrupt, len(l))
 		}
 		l = append(l, s)

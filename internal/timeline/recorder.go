@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -33,12 +34,13 @@ func Current(ctx context.Context, c Cluster) (kv.Revision, error) {
 }
 
 // Source returns the cluster's revision and the time at which it was current, or 0 if this node
-// does not assign revisions.
+// does not assign revisions, or does not know the time.
 type Source func(context.Context) (kv.Revision, time.Time)
 
-// Record samples the revision until stop is called. Each node calls it.
-func Record(c Cluster, lastAssigned Source, log *slog.Logger) (stop func()) {
-	r := &recorder{cluster: c, lastAssigned: lastAssigned, log: log}
+// Record samples the revision until stop is called. Each node calls it. maySetBack reports whether
+// all nodes can read a setback. Until then, the samples of a clock that is behind are left out.
+func Record(c Cluster, assigned Source, maySetBack func() bool, log *slog.Logger) (stop func()) {
+	r := &recorder{cluster: c, lastAssigned: assigned, maySetBack: maySetBack, log: log}
 	return start(r.run)
 }
 
@@ -70,6 +72,7 @@ func everyInterval(ctx context.Context, step func()) {
 type recorder struct {
 	cluster      Cluster
 	lastAssigned Source
+	maySetBack   func() bool
 	log          *slog.Logger
 	sampler
 }
@@ -93,7 +96,7 @@ func (r *recorder) step(ctx context.Context, timeout time.Duration) {
 	if len(r.unsaved) == 0 {
 		return
 	}
-	if err := r.save(ctx, r.cluster); err != nil {
+	if err := r.save(ctx, r.cluster, r.maySetBack); err != nil {
 		r.log.Debug("the times of revisions are not saved yet", "error", err)
 		return
 	}
@@ -116,7 +119,7 @@ func (s *sampler) add(rev kv.Revision, at time.Time) {
 }
 
 // save adds the unsaved samples to the records. It is idempotent.
-func (s *sampler) save(ctx context.Context, c Cluster) error {
+func (s *sampler) save(ctx context.Context, c Cluster, maySetBack func() bool) error {
 	recent, version, err := readRecord(ctx, c, kv.RecordRecentTimes)
 	if err != nil {
 		return err
@@ -130,10 +133,19 @@ func (s *sampler) save(ctx context.Context, c Cluster) error {
 		}
 		fresh = s.unsaved
 	}
-	if len(fresh) == 0 {
+	isChanged, skipped := false, false
+	for _, next := range fresh {
+		if skipped {
+			next.From = 0
+		}
+		if skipped = recent.isSetBack(next) && !maySetBack(); !skipped {
+			recent, isChanged = recent.Add(next), true
+		}
+	}
+	if !isChanged {
 		return nil
 	}
-	if recent = recent.Add(fresh...); len(recent) > recentMax {
+	if len(recent) > recentMax {
 		if err := addToOlder(ctx, c, recent); err != nil {
 			return err
 		}
@@ -162,10 +174,16 @@ func readRecord(
 	return l, record.Version, err
 }
 
-// Read returns a line that includes a revision which exists. It waits up to a second for the sample
-// of that revision, and otherwise ends with one that lasts until now.
+// Read is Recorded without setbacks, to find revisions by their time.
 func Read(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
-	began := time.Now().UnixMilli()
+	l, err := Recorded(ctx, c, upTo)
+	return l.ordered(sched.Now(c).UnixMilli()), err
+}
+
+// Recorded returns a line that includes a revision which exists. It waits up to a second for the
+// sample of that revision, and otherwise ends with one that lasts until now.
+func Recorded(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
+	began := sched.Now(c).UnixMilli()
 	recent, _, err := readRecord(ctx, c, kv.RecordRecentTimes)
 	if d, ok := c.(Delayed); ok && err == nil && recent.Last().Revision < upTo {
 		d.RequestTimes(ctx)
@@ -184,7 +202,7 @@ func Read(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
 	older, _, err := readRecord(ctx, c, kv.RecordOlderTimes) // second, or samples may be in neither
 	l := older.Add(recent...)
 	if l.Last().Revision < upTo {
-		l = l.Add(Sample{Revision: upTo, To: began})
+		l = l.Add(Sample{Revision: upTo, To: max(began, l.Last().To)})
 	}
 	return l, err
 }

@@ -34,7 +34,7 @@ func (l *leader) EachLedTenant(_ context.Context, visit func(kv.ShardID, kv.Revi
 func TestRecordTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{cluster: &cluster{revision: 1}}
-		defer RecordTenants(l, slog.New(slog.DiscardHandler))()
+		defer RecordTenants(l, always, slog.New(slog.DiscardHandler))()
 		for range 100 {
 			time.Sleep(350 * time.Millisecond)
 			l.locked(func() { l.revision++ })

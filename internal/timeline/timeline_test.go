@@ -52,6 +52,8 @@ func (c *cluster) Range(context.Context, kv.RangeRequest) (r kv.RangeResponse, _
 	return r, nil
 }
 
+func always() bool { return true }
+
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{revision: 1}
 	for node := range 2 {
@@ -62,7 +64,7 @@ func newCluster(t *testing.T) *cluster {
 				last = c.revision
 			}
 			return last, time.Now()
-		}, slog.New(slog.DiscardHandler)))
+		}, always, slog.New(slog.DiscardHandler)))
 	}
 	return c
 }
@@ -111,7 +113,7 @@ func TestRecord(t *testing.T) {
 func TestAt(t *testing.T) {
 	// The clock was far ahead at revision 6.
 	line := Line{}.Add(Sample{1, 0, 1000}, Sample{5, 2000, 2250}, Sample{6, 3000, 99_000},
-		Sample{9, 99_000, 4000})
+		Sample{9, 99_000, 4000}).ordered(5000)
 	for ms, want := range map[int64]Moment{
 		1500: {Revision: 1, RevisionMax: 1},
 		2099: {Revision: 1, RevisionMax: 5, PrecisionSeconds: 0.1},
@@ -153,7 +155,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{1, 0x80})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		line, _ := Decode(data)
-		again, err := Decode(Line{}.Add(line...).Encode())
+		again, err := Decode(line.Encode())
 		if err != nil || !slices.Equal(line, again) {
 			t.Errorf("%v became %v: %v", line, again, err)
 		}

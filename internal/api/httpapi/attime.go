@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -49,7 +50,7 @@ func (a *api) moment(w http.ResponseWriter, r *http.Request, text string) (timel
 	if a.inspector == nil {
 		return timeline.Moment{}, noRoute(w, r)
 	}
-	now := time.Now().UTC()
+	now := sched.Now(a.inspector.Cluster).UTC()
 	t, err := parseAt(text, now)
 	if err != nil {
 		return timeline.Moment{}, err

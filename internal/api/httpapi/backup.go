@@ -141,7 +141,7 @@ func (a *backupAPI) rewindTenant(w http.ResponseWriter, r *http.Request) error {
 	case r.ContentLength != 0 || q.values.Has("at") == (rev != 0):
 		err = kv.Invalid("a rewind needs either ?revision= or ?at=, and no body")
 	case rev == 0:
-		at, err = parseAt(q.values.Get("at"), time.Now().UTC())
+		at, err = parseAt(q.values.Get("at"), a.service.Now().UTC())
 	}
 	if err != nil {
 		return err

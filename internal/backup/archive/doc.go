@@ -19,6 +19,7 @@
 //     source of credentials if the user names one. Credentials are neither logged nor shown.
 //  5. Every request to a store has a timeout.
 //  6. Listing and retention go by names alone, so encrypted backups need no key for them.
+//  7. A jump of the clocks removes no more than one more backup would (decision 61).
 package archive
 
 import (
@@ -144,6 +145,23 @@ func listed(files []File, names map[string]bool) []File {
 	return files
 }
 
+// inOrder moves the backups that are dated in the future before their cluster's later ones.
+func inOrder(files []File) []File {
+	ordered := make([]File, 0, len(files))
+	for _, f := range files {
+		i := len(ordered)
+		for i > 0 && InFuture(f.Time) && ordered[i-1].Owner == f.Owner {
+			before := ordered[i-1]
+			if before.Revision <= f.Revision || InFuture(before.Time) {
+				break
+			}
+			i--
+		}
+		ordered = slices.Insert(ordered, i, f)
+	}
+	return ordered
+}
+
 // Latest returns the newest of some backups, which are in the order of List. It returns
 // an error if several clusters use the same place at the same time, or if a newly
 // founded cluster, perhaps by mistake, has followed the lost one.
@@ -151,6 +169,7 @@ func Latest(where string, files []File) (File, error) {
 	if len(files) == 0 {
 		return File{}, fmt.Errorf("there is no backup in %s", where)
 	}
+	files = inOrder(files)
 	last := files[len(files)-1]
 	first := slices.IndexFunc(files, func(f File) bool { return f.Owner == last.Owner })
 	for _, f := range files[first:] {
@@ -172,16 +191,4 @@ func Latest(where string, files []File) (File, error) {
 		}
 	}
 	return last, nil
-}
-
-// expired returns the backups to remove: those older than before whose successor has at
-// least their revision. That keeps the newest backup, and the last one before a data
-// loss.
-func expired(files []File, before time.Time) (old []File) {
-	for i, f := range files {
-		if f.Time.Before(before) && i+1 < len(files) && files[i+1].Revision >= f.Revision {
-			old = append(old, f)
-		}
-	}
-	return old
 }

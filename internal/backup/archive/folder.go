@@ -36,7 +36,7 @@ func newFolder(path string) (Archive, error) {
 func (f *folder) String() string { return f.path }
 
 // List implements Archive.
-func (f *folder) List(context.Context) ([]File, error) {
+func (f *folder) List(ctx context.Context) ([]File, error) {
 	entries, err := os.ReadDir(f.path)
 	if err != nil {
 		return nil, f.explain(err)
@@ -44,6 +44,7 @@ func (f *folder) List(context.Context) ([]File, error) {
 	var files []File
 	names := map[string]bool{}
 	for _, e := range entries {
+		noteProgress(ctx)
 		names[e.Name()] = true
 		file, ok := parseName(e.Name())
 		if !ok || !e.Type().IsRegular() {

@@ -88,7 +88,7 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 	if err != nil {
 		return Past{}, err
 	}
-	files = slices.DeleteFunc(files, func(f File) bool { return !last.mayOwn(f) })
+	files = slices.DeleteFunc(inOrder(files), func(f File) bool { return !last.mayOwn(f) })
 	return Past{in: in, files: files}, nil
 }
 

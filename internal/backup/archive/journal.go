@@ -37,7 +37,7 @@ func (s *Scheduler) record(ctx context.Context, after File, omitted []string) *r
 		s.log.Warn("the changes of tenants are not recorded yet", "err", err)
 		return s.journal.Swap(nil)
 	}
-	return s.journal.Swap(&recording{j, after, time.Now().UTC()})
+	return s.journal.Swap(&recording{j, after, s.now()})
 }
 
 func (r *recording) close() {

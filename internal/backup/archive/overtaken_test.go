@@ -17,6 +17,7 @@ import (
 // cutNode is one of two nodes with one store. Node 1 leads, unless it is cut off.
 type cutNode struct {
 	*kvfake.Store
+	sound
 	id    kv.NodeID
 	nodes *[2]*Scheduler
 	cut   *atomic.Bool

@@ -15,8 +15,9 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/encryption"
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // Plan says where the backups of a cluster go, and how often.
@@ -68,6 +69,9 @@ type Cluster interface {
 	kv.Store
 	kv.RecordStore
 	Statuses(ctx context.Context) ([]kv.StatusAnswer, error)
+	// Findings and Time do not block.
+	Findings() health.Findings
+	Time() (time.Time, health.Trust)
 }
 
 // Scheduler makes backups of a cluster whenever one is due. Each node has one. The
@@ -75,15 +79,17 @@ type Cluster interface {
 type Scheduler struct {
 	plan    Plan
 	cluster Cluster
+	// to is plan.To.
+	to *watched
 	// host is the cluster, or nil if it needs no journals.
 	host backup.Host
 	log  *slog.Logger
 	// listed means that this node has listed the archive. retry is the time of the next
-	// try after a failure, and failed the number of failures since the last success.
+	// try after a failure, and made the name of its last backup.
 	// Only Run uses them.
 	listed bool
 	retry  time.Time
-	failed int
+	made   string
 	// journal is nil unless this node records one. Only Run changes it.
 	journal atomic.Pointer[recording]
 
@@ -93,7 +99,11 @@ type Scheduler struct {
 	bytes       int64
 	running     bool
 	problem     string
-	failures    int64
+	// failed counts the failures since the last success, failures all.
+	failed, failures int64
+	// unwritable is the error of the last probe. Only Run changes it.
+	unwritable string
+	self       kv.NodeID
 	// futureListed and futureReported are the times of a backup that is dated in the future, in the
 	// last list and in the last statuses. They are zero if there was none.
 	futureListed, futureReported time.Time
@@ -102,6 +112,9 @@ type Scheduler struct {
 // NewScheduler returns a scheduler, which starts with Run.
 func NewScheduler(plan Plan, cluster Cluster, log *slog.Logger) *Scheduler {
 	s := &Scheduler{plan: plan, cluster: cluster, log: log, began: time.Now()}
+	if s.to = (&watched{Archive: plan.To}); plan.To != nil {
+		s.plan.To = s.to
+	}
 	if plan.History {
 		s.host, _ = cluster.(backup.Host)
 	}
@@ -123,28 +136,62 @@ const (
 	attempts = 3
 	// stopTimeout is how long a node that stops may take to write its journal.
 	stopTimeout = 3 * time.Second
+	// uncomparedMax is how many checks wait for the comparison of the clock. A backup with a
+	// doubtful date is better than none.
+	uncomparedMax = 10
 )
 
 func (p *Plan) checkInterval() time.Duration {
 	return min(max(p.Every/checksPerBackup, checkIntervalMin), checkIntervalMax)
 }
 
-// Run makes backups until ctx ends.
+// Run makes backups until ctx ends. It leaves behind a call that hangs in the destination.
 func (s *Scheduler) Run(ctx context.Context) {
 	if s.plan.To == nil {
 		return
 	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		s.run(ctx)
+	}()
+	for <-ctx.Done(); ; {
+		select {
+		case <-ended:
+			return
+		case <-time.After(stopTimeout):
+			if s.to.stalled() > stopTimeout {
+				return
+			}
+		}
+	}
+}
+
+func (s *Scheduler) now() time.Time {
+	now, _ := s.cluster.Time()
+	return now.UTC()
+}
+
+// inFuture is InFuture by the cluster's time.
+func (s *Scheduler) inFuture(begun time.Time) bool { return begun.Sub(s.now()) > clockSkewMax }
+
+func (s *Scheduler) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		s.writePartial(ctx)
 	}()
-	pause := checkIntervalMin
+	pause, uncompared := checkIntervalMin, 0
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(pause):
+		}
+		if _, trust := s.cluster.Time(); trust != health.Uncompared {
+			uncompared = 0
+		} else if uncompared++; uncompared <= uncomparedMax {
+			continue
 		}
 		answers, err := s.cluster.Statuses(ctx)
 		if err != nil || len(answers) == 0 {
@@ -157,6 +204,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 		if s.hasListedFuture() { // so that the status follows its removal
 			_, _ = s.list(ctx, ownerOf(&answers[0].Status)) // the next backup reports a failure
 		}
+		if s.unwritable != "" {
+			s.probe(ctx, ownerOf(&answers[0].Status))
+		}
 		chosen := choose(answers)
 		if chosen != 0 { // else the cluster has just started
 			pause = s.plan.checkInterval()
@@ -168,72 +218,20 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
-// choose returns the node that should take backups, or 0. A node that is taking one keeps
-// the job. Otherwise, among the ready nodes with a plan, it prefers one without a
-// failure, then the one that has recorded a journal for longest, then the system shard's leader,
-// then the first. If any node encrypts, those that don't are left out.
-func choose(answers []kv.StatusAnswer) kv.NodeID {
-	var leader kv.NodeID
-	var term uint64
-	var candidates []*kv.StatusAnswer
-	for i := range answers {
-		a := &answers[i]
-		for _, shard := range a.Status.Shards {
-			// Only a leader lists the replicas, but it may not know that it was deposed.
-			if shard.ID == kv.SystemShard && shard.Replicas != nil && shard.Term >= term {
-				leader, term = a.Node, shard.Term
-			}
-		}
-		if b := a.Status.Backups; a.Err == nil && b != nil && (a.Status.Ready || b.Running) {
-			candidates = append(candidates, a)
-		}
-	}
-	if slices.ContainsFunc(answers, encrypts) {
-		candidates = slices.DeleteFunc(candidates, func(a *kv.StatusAnswer) bool {
-			return !encrypts(*a)
-		})
-	}
-	if len(candidates) == 0 {
-		return 0
-	}
-	rank := func(a *kv.StatusAnswer) []int64 {
-		switch b := a.Status.Backups; {
-		case b.Running:
-			return []int64{0}
-		case b.Problem == "" && b.JournalSince != nil:
-			return []int64{1, b.JournalSince.UnixMilli()}
-		case b.Problem == "" && a.Node == leader:
-			return []int64{2}
-		case b.Problem == "":
-			return []int64{3}
-		case a.Node == leader:
-			return []int64{4}
-		}
-		return []int64{5}
-	}
-	return slices.MinFunc(candidates, func(a, b *kv.StatusAnswer) int {
-		return cmp.Or(slices.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node))
-	}).Node
-}
-
-func encrypts(a kv.StatusAnswer) bool {
-	return a.Status.Backups != nil && a.Status.Backups.Encrypted
-}
-
 // learn updates the newest backup from other nodes' statuses.
 func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 	var future time.Time
 	for _, a := range answers {
 		if b := a.Status.Backups; b != nil && b.Time != nil && b.To == s.plan.To.String() {
 			s.recordBackup(*b.Time, b.Bytes)
-			if InFuture(*b.Time) {
+			if s.inFuture(*b.Time) {
 				future = *b.Time
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.futureReported = future
+	s.futureReported, s.self = future, answers[0].Node
 }
 
 // recordBackup records a complete backup. A newer one clears the last failure. One dated in the
@@ -248,7 +246,7 @@ func (s *Scheduler) recordBackup(begun time.Time, bytes int64) {
 
 // isAhead reports whether a backup would hold up the next ones if it counted as the last.
 func (s *Scheduler) isAhead(begun time.Time) bool {
-	return InFuture(begun) || time.Until(begun) > s.plan.Every
+	return s.inFuture(begun) || begun.Sub(s.now()) > s.plan.Every
 }
 
 // backUpIfDue makes a backup if one is due, and removes old ones.
@@ -264,30 +262,48 @@ func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) 
 	if ctx.Err() != nil {
 		return
 	}
+	if s.noteResult(err); err != nil {
+		s.probe(ctx, owner)
+	}
+}
+
+func (s *Scheduler) noteResult(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
 		s.problem, s.failed, s.retry = "", 0, time.Time{}
 		return
 	}
+	if errors.Is(err, errUnavailable) { // it was tried several times, and the probe may take long
+		s.unwritable = err.Error()
+	}
 	pause := min(retryPauseMin<<min(s.failed, 10), s.plan.Every)
 	s.failed++
 	s.failures++
 	s.problem, s.retry = err.Error(), time.Now().Add(pause)
-	s.log.Error("the backup has failed", "to", s.plan.To.String(), "err", err, "again_in", pause)
+	s.log.Error("the backup has failed", event.Backup, "to", s.plan.To.String(),
+		"err", err, "again_in", pause)
 }
 
-// list returns the backups of the cluster, and notes the newest.
+// listAll returns the backups of the cluster.
+func (s *Scheduler) listAll(ctx context.Context, owner Owner) ([]File, error) {
+	files, err := s.to.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(files, func(f File) bool { return f.Owner != owner }), nil
+}
+
+// list returns those that are not dated in the future, and notes the newest.
 func (s *Scheduler) list(ctx context.Context, owner Owner) ([]File, error) {
-	files, err := s.plan.To.List(ctx)
+	files, err := s.listAll(ctx, owner)
 	if err != nil {
 		return nil, err
 	}
 	s.listed = true
-	files = slices.DeleteFunc(files, func(f File) bool { return f.Owner != owner })
 	var future File
 	for i, f := range files {
-		if InFuture(f.Time) {
+		if s.inFuture(f.Time) {
 			files, future = files[:i], f
 			break
 		}
@@ -311,13 +327,13 @@ func (s *Scheduler) noteFuture(f File) {
 func (s *Scheduler) hasListedFuture() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return InFuture(s.futureListed)
+	return s.inFuture(s.futureListed)
 }
 
 func (s *Scheduler) isDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.last) >= s.plan.Every || s.isAhead(s.last)
+	return s.now().Sub(s.last) >= s.plan.Every || s.isAhead(s.last)
 }
 
 // size estimates the size of the next backup by the last one, with room to grow, or if
@@ -339,6 +355,7 @@ func (s *Scheduler) size(answers []kv.StatusAnswer) int64 {
 func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err error) {
 	s.setRunning(true)
 	defer s.setRunning(false)
+	started := time.Now()
 	var begun time.Time
 	var sum backup.Summary
 	var omitted []string
@@ -351,6 +368,10 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 			break
 		}
 	}
+	made, _ := parseName(NameOf(owner, begun, sum.Revision))
+	if err == nil && s.plan.History {
+		err = s.dropIfBypassed(ctx, made)
+	}
 	if errors.Is(err, errOvertaken) {
 		s.log.Info("backup dropped", "to", s.plan.To.String(), "cause", errOvertaken)
 		return nil
@@ -359,22 +380,23 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 		return err
 	}
 	s.recordBackup(begun, sum.Bytes)
-	made, _ := parseName(NameOf(owner, begun, sum.Revision))
-	s.log.Info("backup made", "to", s.plan.To.String(), "name", made.Name,
+	s.log.Info("backup made", event.Backup, "to", s.plan.To.String(), "name", made.Name,
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
-		"tenants", sum.Tenants.Count, "took", time.Since(begun).Round(time.Millisecond))
-	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
+		"tenants", sum.Tenants.Count, "took", time.Since(started).Round(time.Millisecond))
+	if err = s.writeHistory(ctx, made, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
 	if failed := s.writeJournal(ctx, made, omitted); failed != nil {
 		failed = fmt.Errorf("the backup is made, but not the journal before it: %w", failed)
 		err = errors.Join(err, failed)
 	}
+	s.completeHistory(ctx, made, size)
+	s.made = made.Name
 	if len(omitted) > 0 {
 		return errors.Join(err, fmt.Errorf("the backup is made, but lacks %d of the tenants, so "+
 			"old ones are kept. The first is %q: %v", len(omitted), omitted[0], firstCause))
 	}
-	if failed := s.removeOld(ctx, owner); failed != nil {
+	if failed := s.removeOld(ctx, made, time.Since(started)); failed != nil {
 		failed = fmt.Errorf("the backup is made, but old ones can't be removed: %w", failed)
 		return errors.Join(err, failed)
 	}
@@ -408,7 +430,7 @@ func (s *Scheduler) write(
 	if err != nil {
 		return sum, begun, err
 	}
-	begun = time.Now().UTC().Truncate(time.Second)
+	begun = s.now().Truncate(time.Second)
 	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users, Omit: omit}
 	opts.Tenants, _ = s.cluster.(backup.Tenants)
 	name := NameOf(owner, begun, now.Revision)
@@ -434,105 +456,6 @@ func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
 	return auth.ReadTables(ctx, s.cluster)
 }
 
-// writeHistory writes the changes between the backup next and its predecessor, if the
-// plan asks for it and there are any. It lists again, since another node may have
-// finished the predecessor meanwhile.
-func (s *Scheduler) writeHistory(
-	ctx context.Context, owner Owner, begun time.Time, next backup.Summary, size int64,
-) error {
-	if !s.plan.History {
-		return nil
-	}
-	return retryChanges(ctx, func() error {
-		files, err := s.list(ctx, owner)
-		own := NameOf(owner, begun, next.Revision)
-		files = slices.DeleteFunc(files, func(f File) bool { return f.Name >= own })
-		if len(files) == 0 || files[len(files)-1].Revision >= next.Revision {
-			return err
-		}
-		last := files[len(files)-1]
-		times, err := timeline.Read(ctx, s.cluster, next.Revision)
-		if err != nil {
-			return err
-		}
-		users := func(ctx context.Context) (*auth.Tables, error) {
-			t, err := s.users(ctx)
-			if err == nil && s.host != nil {
-				t.Retired = s.host.ShardMap().System.Retired.From(last.Revision + 1)
-			}
-			return t, err
-		}
-		err = s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
-			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
-				backup.Options{Users: users, Times: times})
-			return err
-		})
-		if errors.Is(err, kv.ErrCompacted) && s.wasForced(ctx, next.Revision-last.Revision) {
-			s.log.Info("the history has a gap at a forced promotion", "after", last.Name)
-			return nil
-		}
-		return err
-	})
-}
-
-// wasForced reports whether a forced promotion, here or of the source, explains a step in the
-// revisions. That compacts on purpose. An old primary's step is shorter by its lost writes.
-func (s *Scheduler) wasForced(ctx context.Context, step kv.Revision) bool {
-	st, err := s.cluster.Status(ctx)
-	return err == nil && st.Follow != nil && step > kv.ForcedBump/2
-}
-
-// retryChanges tries some times to write a history or a journal.
-func retryChanges(ctx context.Context, write func() error) error {
-	for tried := 1; ; tried++ {
-		err := write()
-		if err == nil || errors.Is(err, kv.ErrCompacted) || tried == attempts {
-			return err
-		}
-		select { // the next backup won't make up for it
-		case <-time.After(retryPauseMin):
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
-
-// removeOld removes the cluster's expired and unfinished backups. Without the founding it can't
-// tell them from another cluster's, and removes nothing.
-func (s *Scheduler) removeOld(ctx context.Context, owner Owner) error {
-	if owner.Founding == 0 {
-		return nil
-	}
-	if err := s.plan.To.RemoveUnfinished(ctx, owner, time.Now().Add(-unfinishedAge)); err != nil {
-		s.log.Warn("unfinished backups can't be listed or removed",
-			"in", s.plan.To.String(), "err", err)
-	}
-	if s.plan.Keep == 0 {
-		return nil
-	}
-	files, failed := s.list(ctx, owner)
-	for _, f := range expired(files, time.Now().Add(-s.plan.Keep)) {
-		err := s.remove(ctx, f)
-		if errors.Is(err, errUnavailable) {
-			return err
-		}
-		failed = cmp.Or(failed, err) // a locked backup must not keep the later ones
-	}
-	return failed
-}
-
-// remove removes a backup, and first its changes: nothing would find them without the backup.
-func (s *Scheduler) remove(ctx context.Context, f File) error {
-	names := []string{historyName(f.Name), journalName(f.Name), partialName(f.Name), f.Name}
-	for _, name := range names {
-		if err := s.plan.To.Remove(ctx, name); err != nil {
-			return err
-		}
-	}
-	s.log.Info("old backup removed", "from", s.plan.To.String(), "name", f.Name)
-	return nil
-}
-
 func (s *Scheduler) setRunning(is bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -553,17 +476,18 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 	if r := s.journal.Load(); r != nil {
 		st.JournalSince = &r.began
 	}
-	since := s.began
-	if !s.last.IsZero() && !InFuture(s.last) { // the clock may have been set back since
+	age := time.Since(s.began)
+	if !s.last.IsZero() && !s.inFuture(s.last) { // the clock may have been set back since
 		last := s.last
-		since, st.Time = last, &last
+		age, st.Time = s.now().Sub(last), &last
 	}
 	for _, begun := range []time.Time{s.last, s.futureReported, s.futureListed} {
-		if InFuture(begun) {
+		if s.inFuture(begun) {
 			st.FutureTime = &begun
 		}
 	}
-	st.Late = time.Since(since) > 2*s.plan.Every
+	st.Late = age > 2*s.plan.Every
+	s.yield(st)
 	return st
 }
 

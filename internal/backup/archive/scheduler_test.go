@@ -70,6 +70,7 @@ func TestChoose(t *testing.T) {
 // cluster is a store whose nodes are this one and others.
 type cluster struct {
 	*kvfake.Store
+	sound
 	scheduler *Scheduler
 	// other is what the other node tells, nil if there is none.
 	other atomic.Pointer[kv.StatusAnswer]
@@ -175,7 +176,7 @@ func TestBackupOfTheFutureStopsNone(t *testing.T) {
 		if st := c.scheduler.Status(); st.Late || !st.Time.Equal(files[2].Time) {
 			t.Errorf("%+v", st)
 		}
-		if _, err := Latest(dir, files); err == nil || !strings.Contains(err.Error(), "future") {
+		if last, err := Latest(dir, files); last != files[2] {
 			t.Errorf("the newest: %v", err)
 		}
 	})
@@ -263,7 +264,8 @@ func TestTheLastBackupIsKept(t *testing.T) {
 		if st := c.scheduler.Status(); st.Late || st.Problem != "" {
 			t.Errorf("%+v", st)
 		}
-		if files, err = to.List(t.Context()); err != nil || len(files) != 1 {
+		// The outage looks like a jump of the clock, so the older ones go one by one.
+		if files, err = to.List(t.Context()); err != nil || len(files) != 2 {
 			t.Errorf("%d backups, %v", len(files), err)
 		}
 		stop()
@@ -341,7 +343,8 @@ func TestOnlyOwnBackupsAreRemoved(t *testing.T) {
 		c, stop := schedule(t, Plan{To: to, Every: time.Hour, Keep: time.Hour})
 		time.Sleep(time.Minute)
 		stop()
-		if err := c.scheduler.removeOld(t.Context(), Owner{Cluster: us.Cluster}); err != nil {
+		early := File{Owner: Owner{Cluster: us.Cluster}}
+		if err := c.scheduler.removeOld(t.Context(), early, 0); err != nil {
 			t.Error(err)
 		}
 		for name, want := range stays {

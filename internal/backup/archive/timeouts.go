@@ -48,6 +48,7 @@ func retry(ctx context.Context, long time.Duration, request func() error) error 
 
 // watchdog cancels a request that makes no progress.
 type watchdog struct {
+	ctx     context.Context
 	timer   *time.Timer
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
@@ -60,10 +61,13 @@ func (b *bucket) watch(ctx context.Context, timeout time.Duration) (context.Cont
 	timer := time.AfterFunc(timeout, func() {
 		cancel(kv.Because(errUnavailable, "no answer from %s for %v", b.at.endpoint.Host, timeout))
 	})
-	return ctx, watchdog{timer, timeout, cancel}
+	return ctx, watchdog{ctx, timer, timeout, cancel}
 }
 
-func (w watchdog) reset() { w.timer.Reset(w.timeout) }
+func (w watchdog) reset() {
+	w.timer.Reset(w.timeout)
+	noteProgress(w.ctx)
+}
 
 func (w watchdog) pause() { w.timer.Stop() }
 

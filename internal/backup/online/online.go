@@ -14,12 +14,14 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // Node is the local node. It checks no permissions, and asks no cluster that it follows.
@@ -117,3 +119,6 @@ func (s *Service) beforeClaims(
 	}
 	return t, nil
 }
+
+// Now implements sched.Clock, with the time of the node.
+func (s *Service) Now() time.Time { return sched.Now(s.cfg.Node) }

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
@@ -230,7 +231,7 @@ const (
 )
 
 func revisionAt(ctx context.Context, tenant timeline.Cluster, t time.Time) (kv.Revision, error) {
-	m, err := timeline.RevisionAt(ctx, tenant, t, time.Now())
+	m, err := timeline.RevisionAt(ctx, tenant, t, sched.Now(tenant))
 	if m.PrecisionSeconds > max(imprecisionMax, time.Since(t)/imprecisionShare).Seconds() {
 		return 0, kv.Invalid("at that time the tenant had a revision from %d to %d, and it is not "+
 			"known which; choose one by miruvor history", int64(m.Revision), int64(m.RevisionMax))

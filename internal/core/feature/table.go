@@ -46,6 +46,7 @@ const (
 	KeysChangedTwice
 	TokenNonces
 	Findings
+	Setbacks
 	LargeTxnDeletes
 	LongKeys
 	TenantRoles
@@ -139,6 +140,7 @@ var table = [count]row{
 	},
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
 	Findings:    {name: "findings of a node's health", level: Level040, needs: Server},
+	Setbacks:    {name: "times after the clocks were set back", level: Level040, needs: Members},
 	LargeTxnDeletes: {
 		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
 		barsDowngrade: true, format: 5,
