@@ -100,8 +100,10 @@ func (c *cluster) etcdArgs(n *node) []string {
 	}
 	if c.has(withTLS) {
 		for _, port := range []string{"--", "--peer-"} {
-			args = append(args, port+"cert-file", n.name+".crt", port+"key-file", n.name+".key",
-				port+"trusted-ca-file", "ca.crt", port+"client-cert-auth")
+			args = append(args, port+"cert-file", n.name+".crt", port+"key-file", n.name+".key")
+			if port == "--peer-" || c.authEnabled() { // else clients have no certificate
+				args = append(args, port+"trusted-ca-file", "ca.crt", port+"client-cert-auth")
+			}
 		}
 	}
 	return args
