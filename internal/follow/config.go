@@ -31,6 +31,9 @@ type Config struct {
 	Renewed func(ctx context.Context) []kv.LeaseID
 	// Layout describes a cluster, and is nil for a tenant. It does not block.
 	Layout func() Layout
+	// IsJustRestored, if set, reports whether the node runs for the first time, and it or another
+	// such node has started from a backup.
+	IsJustRestored func(ctx context.Context) bool
 	// Host has the tenants of a cluster, and Cluster is the Store of a tenant's cluster. With nil
 	// each follows and is fenced by itself.
 	Host    Host
@@ -64,8 +67,6 @@ type Layout struct {
 	HasSplit, HasTenants bool
 	// RestoredAt is the revision of the backup from which the node has started, or 0.
 	RestoredAt kv.Revision
-	// IsJustRestored means that the node runs for the first time since.
-	IsJustRestored bool
 }
 
 // Node is the local node. All of its methods time out by themselves.

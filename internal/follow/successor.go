@@ -13,8 +13,8 @@ import (
 // meet asks a cluster how it is related to this one.
 func (s *Store) meet(ctx context.Context, r *record, to Address, isAsked bool) *meeting {
 	m := &meeting{
-		record: r, own: s.lineage(r), isAsked: isAsked,
-		serves: s.setting.isApplied(), isJustRestored: s.layout().IsJustRestored,
+		record: r, own: s.lineage(r), isAsked: isAsked, serves: s.setting.isApplied(),
+		isJustRestored: isAsked && s.cfg.IsJustRestored != nil && s.cfg.IsJustRestored(ctx),
 	}
 	m.failure = s.askOther(ctx, m, to)
 	return m

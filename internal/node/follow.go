@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
@@ -62,5 +64,18 @@ func (n *Node) RestoredAt() kv.Revision {
 	return 0
 }
 
-// IsJustRestored reports whether the node runs for the first time since it was restored.
-func (n *Node) IsJustRestored() bool { return n.RestoredAt() > 0 && !n.membership.restarted }
+// restoredTopic has an answer from a node that runs for the first time since it was restored.
+const restoredTopic = "just-restored"
+
+func (n *Node) answerRestored([]byte) []byte {
+	if n.RestoredAt() == 0 || n.membership.restarted {
+		return nil
+	}
+	return []byte{1}
+}
+
+// IsJustRestored implements follow.Config.IsJustRestored.
+func (n *Node) IsJustRestored(ctx context.Context) bool {
+	says := func(a meter.Answer) bool { return len(a.Data) > 0 }
+	return !n.membership.restarted && slices.ContainsFunc(n.AskAll(ctx, restoredTopic, nil), says)
+}

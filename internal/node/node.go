@@ -161,6 +161,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.tenantModes = newTenantModes()
 	n.shards.Subscribe(n.updateTenants)
 	n.shards.Subscribe(n.tenantModes.mapChanged)
+	n.Answer(restoredTopic, n.answerRestored)
 	n.Answer(tenantsTopic, n.answerTenants)
 	n.monitor.open()
 	_, err := transport.Listen(transport.Options{

@@ -118,7 +118,7 @@ func (s *Server) followConfig(
 		return etcdclient.New(source)
 	}
 	if id == kv.DefaultTenant {
-		cfg.Layout = s.layout
+		cfg.Layout, cfg.IsJustRestored = s.layout, s.node.IsJustRestored
 	}
 	cfg.Renewed = func(ctx context.Context) []kv.LeaseID {
 		return renewedTopic.ask(ctx, s.node, id, 0)

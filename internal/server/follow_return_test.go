@@ -106,6 +106,19 @@ func TestOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
 	a.follows(b.cluster).startAndBlock("serves no client")
 }
 
+func TestNodeWithFollowJoinsRestoredCluster(t *testing.T) {
+	t.Parallel()
+	a, gone := newTenantHost(t, "a"), newCluster(t, "gone").start()
+	a.root.put("kept")
+	a.stopAndRestore()
+	a.start()
+	gone.stop()
+	second := newCluster(t, "second").follows(gone)
+	second.config.Join = []string{a.config.Peer}
+	second.start()
+	tenantHost{cluster: second}.as("root", "").put("served")
+}
+
 // switchedPair returns a primary and its standby. Each has the other in its settings.
 func switchedPair(t *testing.T) (a, b *cluster) {
 	b = newCluster(t, "b").start()
