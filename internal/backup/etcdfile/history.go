@@ -15,16 +15,21 @@ func (w *writer) history(ctx context.Context) error {
 		return err
 	}
 	stream, first, err := w.watch(ctx, kv.FirstRevision)
+	// A shard that has begun empty in a recovery is compacted further than the others.
+	for err == nil && first.Compacted > w.summary.Compacted && w.summary.Compacted <= now.Revision {
+		stream.Close()
+		w.summary.Compacted = first.Compacted
+		stream, first, err = w.watch(ctx, first.Compacted)
+	}
 	if err != nil {
 		return err
 	}
-	if first.Compacted > 0 {
+	if floor := w.summary.Compacted; floor > 0 {
 		stream.Close()
-		w.summary.Compacted = first.Compacted
-		if _, err := w.keys(ctx, first.Compacted); err != nil {
+		if _, err := w.keys(ctx, floor); err != nil {
 			return err
 		}
-		if stream, first, err = w.watch(ctx, first.Compacted); err != nil {
+		if stream, first, err = w.watch(ctx, floor); err != nil {
 			return err
 		}
 	}

@@ -219,6 +219,44 @@ func TestOvertakenSnapshot(t *testing.T) {
 	}
 }
 
+// twoFloors is a store with a shard that is compacted further than its first watch tells.
+type twoFloors struct{ *kvfake.Store }
+
+// Watch implements kv.Store.
+func (s twoFloors) Watch(ctx context.Context) (kv.WatchStream, error) {
+	stream, err := s.Store.Watch(ctx)
+	return &lowFloor{WatchStream: stream}, err
+}
+
+type lowFloor struct {
+	kv.WatchStream
+	from kv.Revision
+}
+
+// Add implements kv.WatchStream.
+func (s *lowFloor) Add(req kv.WatchRequest) (kv.WatchID, error) {
+	s.from = req.From
+	return s.WatchStream.Add(req)
+}
+
+// Next implements kv.WatchStream.
+func (s *lowFloor) Next(ctx context.Context) (kv.WatchResponse, error) {
+	if s.from < 3 {
+		return kv.WatchResponse{Compacted: 3}, nil
+	}
+	return s.WatchStream.Next(ctx)
+}
+
+func TestHistoryBeginsAtTheHighestFloor(t *testing.T) {
+	store := twoFloors{busy(t)}
+	if _, err := store.Compact(t.Context(), 5); err != nil {
+		t.Fatal(err)
+	}
+	if sum, got := story(t, written(t, store, &auth.Tables{})); sum.Compacted != 5 {
+		t.Errorf("%+v\n%s", sum, got)
+	}
+}
+
 // padding is a store whose keys and values read as having other lengths.
 type padding struct {
 	*compacting
