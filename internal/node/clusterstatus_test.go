@@ -23,7 +23,7 @@ func TestStatuses(t *testing.T) {
 
 	release := make(chan struct{})
 	hangs := c.nodes[2].threads.get()[0]
-	hangs.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-release }})
+	hangs.inbox.put(input{run: func(wire.Instant, *worker.Worker) { <-release }})
 	c.endStatusRound(0)
 	c.wantStatuses(0, errSilent)
 	close(release)
@@ -80,7 +80,7 @@ func TestAskAll(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	hangs := c.nodes[1].threads.get()[0]
-	hangs.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-release }})
+	hangs.inbox.put(input{run: func(wire.Instant, *worker.Worker) { <-release }})
 	c.await("the answers", func() error {
 		a := c.nodes[0].AskAll(t.Context(), "echo", []byte("x"))
 		if string(a[0].Data)+string(a[1].Data) != "xx" || !errors.Is(a[2].Err, errNoTopic) {

@@ -211,7 +211,7 @@ func TestStatusObeysItsDeadline(t *testing.T) {
 	t.Parallel()
 	n := startOn(t, vfs.NewMem())
 	resume := make(chan struct{})
-	n.threads.get()[0].inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-resume }})
+	n.threads.get()[0].inbox.put(input{run: func(wire.Instant, *worker.Worker) { <-resume }})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	_, err := n.Status(ctx)
@@ -232,7 +232,7 @@ func TestFailedEngineKeepsNobody(t *testing.T) {
 	resume := make(chan struct{})
 	defer close(resume)
 	for _, th := range n.threads.get() {
-		th.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-resume }})
+		th.inbox.put(input{run: func(wire.Instant, *worker.Worker) { <-resume }})
 	}
 	first := make(chan error)
 	go func() {

@@ -47,7 +47,7 @@ func (s *store) MirrorLease(ctx context.Context, req wire.Lease) error {
 func (n *Node) forgetRevisions() {
 	n.forgetAnswers()
 	for _, t := range n.threads.get() {
-		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.Revisions().Forget() }})
+		t.inbox.put(input{run: func(_ wire.Instant, w *worker.Worker) { w.Revisions().Forget() }})
 	}
 }
 

@@ -49,7 +49,7 @@ func (h handler) Hello(hello *wire.Hello) error {
 	}
 	// The peer may have just joined, and the announcement of that map may be lost.
 	if threads := h.n.threads.get(); len(threads) > 0 && !state.Knows(hello.Node.ID) {
-		threads[0].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+		threads[0].inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 			w.RefreshMap(now)
 		}})
 	}
@@ -73,7 +73,7 @@ func (h handler) Lost(_ kv.NodeID, msgs []wire.Message) { h.n.lost(msgs) }
 // Unreachable implements transport.Handler.
 func (h handler) Unreachable(to kv.NodeID) {
 	for _, t := range h.n.threads.get() {
-		t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) { w.Unreachable(now, to) }})
+		t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) { w.Unreachable(now, to) }})
 	}
 	if hub := h.n.hub.Load(); hub != nil {
 		hub.unreachable(to)
@@ -130,7 +130,7 @@ func (n *Node) dispatch(from kv.NodeID, msgs []wire.Message) {
 	for i, batch := range batches {
 		if len(batch) > 0 {
 			t := threads[i]
-			t.inbox.putBatched(event{from: from, messages: batch, at: t.clock.now()})
+			t.inbox.putBatched(input{from: from, messages: batch, at: t.clock.now()})
 		}
 	}
 }
@@ -200,7 +200,7 @@ func (n *Node) lost(msgs []wire.Message) {
 		}
 		if at := worker.Owner(m.Request.ID); at < len(threads) {
 			kept := *m
-			threads[at].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+			threads[at].inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 				w.Lost(now, &kept)
 			}})
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// event is an input of a worker. One kind of input is set, or none for just a pass.
-type event struct {
+// input is an event for a worker. One kind is set, or none for just a pass.
+type input struct {
 	from     kv.NodeID
 	messages []wire.Message
 	request  *worker.Request
@@ -28,7 +28,7 @@ type event struct {
 type inbox struct {
 	mu     sync.Mutex
 	ready  sync.Cond
-	queue  []event
+	queue  []input
 	ticked bool
 	closed bool
 	// due says that a goroutine is about to wake the thread.
@@ -37,7 +37,7 @@ type inbox struct {
 
 // put adds an event. It returns false after close. A tick is not added if one waits
 // already: after a stall, elections should count one tick.
-func (b *inbox) put(e event) bool {
+func (b *inbox) put(e input) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -59,7 +59,7 @@ func (b *inbox) put(e event) bool {
 // putBatched adds a request or a message. Before it wakes the thread it lets other
 // goroutines run, which may add more. The thread then takes them together, which costs
 // one proposal and one message instead of many.
-func (b *inbox) putBatched(e event) bool {
+func (b *inbox) putBatched(e input) bool {
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
@@ -81,7 +81,7 @@ func (b *inbox) putBatched(e event) bool {
 
 // take returns all events, and waits for one if wait is set. It reuses the memory of
 // last. ok is false once the inbox is closed.
-func (b *inbox) take(last []event, wait bool) (events []event, ok bool) {
+func (b *inbox) take(last []input, wait bool) (events []input, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for wait && len(b.queue) == 0 && !b.closed {

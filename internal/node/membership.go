@@ -194,7 +194,7 @@ func (m *membership) spreadPeers() {
 	defer m.mu.Unlock()
 	identity, peers := m.published.identity, m.published.peers
 	for _, t := range m.threads.get() {
-		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
+		t.inbox.put(input{run: func(_ wire.Instant, w *worker.Worker) {
 			w.Replicas().SetMember(identity, peers)
 		}})
 	}

@@ -125,7 +125,7 @@ func TestMarkThatCannotBeWritten(t *testing.T) {
 		disk := faultfs.New(vfs.NewMem(), 1)
 		n := startOn(t, disk)
 		disk.Inject(fault)
-		n.threads.get()[0].inbox.put(event{
+		n.threads.get()[0].inbox.put(input{
 			run: func(wire.Instant, *worker.Worker) { panic(replica.ErrDiverged) },
 		})
 		err := <-n.Failed()

@@ -115,7 +115,7 @@ func (c *testCluster) gather(n *Node, count int, start func(i int)) {
 	blocked, release := make(chan struct{}), make(chan struct{})
 	defer close(release)
 	for _, thread := range n.threads.get() {
-		thread.inbox.put(event{run: func(wire.Instant, *worker.Worker) {
+		thread.inbox.put(input{run: func(wire.Instant, *worker.Worker) {
 			blocked <- struct{}{}
 			<-release
 		}})

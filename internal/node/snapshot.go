@@ -55,7 +55,7 @@ func (d *snapshotSender) stream(t *thread, s replica.Stream) {
 			d.log.Warn("snapshot not sent", "shard", s.Header.Shard, "to", s.To,
 				"error", cmp.Or(context.Cause(ctx), err))
 		}
-		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
+		t.inbox.put(input{run: func(_ wire.Instant, w *worker.Worker) {
 			w.Snapshots().Sent(&s.Header, err == nil)
 			if dropsLog {
 				d.truncateLogs()

@@ -21,7 +21,7 @@ func (r *resources) adopt(list []replica.Birth) {
 	threads := r.threads.get()
 	for _, b := range list {
 		t := threads[worker.Slot{Count: len(threads)}.Of(b.Shard)]
-		t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+		t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 			if err := w.Adopt(now, b); err != nil {
 				r.fail(err)
 			}
@@ -33,5 +33,5 @@ func (r *resources) adopt(list []replica.Birth) {
 func (r *resources) offerCounts(given replica.GivenCounts) {
 	threads := r.threads.get()
 	t := threads[worker.Slot{Count: len(threads)}.Of(given.Target)]
-	t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.OfferCounts(given) }})
+	t.inbox.put(input{run: func(_ wire.Instant, w *worker.Worker) { w.OfferCounts(given) }})
 }

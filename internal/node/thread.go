@@ -72,9 +72,9 @@ func newThread(n *Node, index int) *thread {
 func (t *thread) run() {
 	defer t.node.recoverPanic()
 	defer t.stopForOldCopy()
-	var events []event
+	var events []input
 	more := false
-	timer := newWakeTimer(func() { t.inbox.put(event{}) })
+	timer := newWakeTimer(func() { t.inbox.put(input{}) })
 	defer timer.Stop()
 	for {
 		var ok bool
@@ -103,7 +103,7 @@ func (t *thread) run() {
 }
 
 // addPrefetch adds the versions that the worker will read for events.
-func (t *thread) addPrefetch(events []event, u *mvcc.PrefetchSet) {
+func (t *thread) addPrefetch(events []input, u *mvcc.PrefetchSet) {
 	for i := range events {
 		e := &events[i]
 		if e.request != nil {
@@ -115,7 +115,7 @@ func (t *thread) addPrefetch(events []event, u *mvcc.PrefetchSet) {
 	}
 }
 
-func (t *thread) handle(now wire.Instant, e *event) {
+func (t *thread) handle(now wire.Instant, e *input) {
 	t.stopwatch.Arrived(e.at)
 	switch {
 	case e.tick:
@@ -176,7 +176,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 
 // mapChanged passes a newer shard map to the worker.
 func (t *thread) mapChanged(m *placement.Map) {
-	t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) { w.UpdateMap(now, m) }})
+	t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) { w.UpdateMap(now, m) }})
 }
 
 // send groups messages by node, in the order of the first for each.
@@ -216,7 +216,7 @@ func (t *thread) save(saves []replica.Save) {
 		if install := saves[0].Install; install != nil {
 			job.Before = install.Commit
 		}
-		job.Done = func() { t.inbox.put(event{saved: saved}) }
+		job.Done = func() { t.inbox.put(input{saved: saved}) }
 		if err := t.node.writer.Submit(job); err != nil {
 			return // the node is stopping, or the writer has reported its failure
 		}
@@ -276,7 +276,7 @@ func (t *thread) do(
 	t.mu.Unlock()
 	w.request = *req
 	w.request.ID = id
-	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &w.request, at: now}) {
+	if t.node.hasEngineFailed() || !t.inbox.putBatched(input{request: &w.request, at: now}) {
 		t.refuse(id, w)
 		return worker.Reply{}, t.node.errStopped()
 	}
@@ -291,7 +291,7 @@ func (t *thread) do(
 	case <-ctx.Done():
 		timing := t.abandon(id, w, time.Duration(t.clock.now()-now))
 		if req.CountDeadline != 0 {
-			t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+			t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 				w.Cancel(now, id)
 			}})
 		}
@@ -327,7 +327,7 @@ func (t *thread) refuse(id uint64, w *waiter) {
 func (t *thread) call(ctx context.Context, f func(now wire.Instant, w *worker.Worker)) bool {
 	done, returned := make(chan struct{}), false
 	var taken atomic.Bool // by the thread, or by the caller when it gives up
-	ok := t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+	ok := t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 		if taken.CompareAndSwap(false, true) {
 			defer close(done) // f may panic
 			f(now, w)

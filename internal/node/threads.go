@@ -57,7 +57,7 @@ func (s *threads) end() {
 func (s *threads) observeAllocated(from *thread, last kv.Revision) {
 	for _, t := range s.get() {
 		if t != from {
-			t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+			t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
 				w.Revisions().ObserveAllocated(now, last)
 			}})
 		}
@@ -93,7 +93,7 @@ func (n *Node) runThreads() {
 			n.membership.spreadPeers()
 		}
 		for _, t := range n.threads.get() {
-			t.inbox.put(event{tick: true})
+			t.inbox.put(input{tick: true})
 		}
 		if h := n.hub.Load(); h != nil {
 			h.tick()
@@ -166,7 +166,7 @@ func roleName(r wire.Role) string {
 // truncateLogs is called after a flush of the engine. It truncates the logs.
 func (r *resources) truncateLogs() {
 	for _, t := range r.threads.get() {
-		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
+		t.inbox.put(input{run: func(_ wire.Instant, w *worker.Worker) {
 			if err := w.Replicas().TruncateLogs(); err != nil {
 				r.fail(err)
 			}
