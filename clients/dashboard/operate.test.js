@@ -17,7 +17,7 @@ import {
 
 /** @import { Page } from 'playwright-core' */
 
-const pages = ['Load', 'Slow requests', 'Space', 'Keys', 'Changes', 'Leases', 'Users', 'Cluster']
+const pages = ['Events', 'Load', 'Slow requests', 'Space', 'Keys', 'Changes', 'Leases', 'Users', 'Cluster']
 
 /**
  * Follows a link of the header, and waits for the page's content.
@@ -122,6 +122,15 @@ test('a wrong delete', async (t) => {
   await page.getByText('nothing to undo').waitFor()
 })
 
+test('a command', async (t) => {
+  await request('PUT', `v1/roles/${encodeURIComponent(`theirs${html}`)}`, { permissions: [] })
+  const page = await open(t, '#/events')
+  await page.getByRole('row', { name: 'n3 started' }).waitFor()
+  await page.getByLabel('Kind').selectOption('Commands')
+  await page.getByRole('row', { name: 'n3 started' }).waitFor({ state: 'detached' })
+  await page.getByRole('row', { name: 'ChangeUsers' }).getByText(`roles: theirs${html}`).waitFor()
+})
+
 test('following and certificates, from an edited answer', async (t) => {
   const json = await (await request('GET', 'v1/cluster')).json()
   json.follow = { state: 'copying', source: ['e1:2379'], copied_bytes: 1024, total_bytes: 4096 }
@@ -167,7 +176,7 @@ test('a user with one prefix learns no other keys', async (t) => {
   await request('PUT', 'v1/auth', { enabled: true })
   await putAll(['app/a', 'theirs/b'], 'mine')
   await value('theirs/b')
-  for (const route of ['samples', 'folders'])
+  for (const route of ['events', 'samples', 'folders'])
     assert.equal((await fetch(`${cluster.url}v1/${route}`)).status, 401)
 
   const page = await open(t)
@@ -194,6 +203,10 @@ test('nodes fail, one after the other', async (t) => {
   await signIn(page, 'ann', password)
   await page.getByRole('row', { name: /^n3 down since .* ago/ }).waitFor()
   await page.getByText('if one more node fails').waitFor()
+  await visit(page, 'Events')
+  await page.getByRole('row', { name: 'n3 a node is down seen by n1, n2' }).waitFor()
+  await page.getByText('The latest events of n3 may be missing').waitFor()
+  await visit(page, 'Cluster')
   await page.getByRole('button', { name: 'Sign out' }).click()
 
   await cluster.stopNode(1)

@@ -20,8 +20,8 @@ import (
 // auditRangesMax bounds the keys and ranges in a line of the audit log. Others are counted.
 const auditRangesMax = 16
 
-// auditEntry is the audit log entry of a call in progress. It is nil if there is no audit
-// log, or for the node's internal calls.
+// auditEntry is the audit log entry of a call in progress. It is nil for the node's internal
+// calls. Without an audit log, only commands have one.
 type auditEntry struct {
 	log  io.Writer
 	call string
@@ -41,6 +41,7 @@ type auditEntry struct {
 var readingCalls = []string{
 	"Txn", "Range", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "Leases", "Status", "Statuses",
 	"Alarms", "ReadUsers", "Slow", "Top", "Samples", "DiskUsage", "History", "UndoPreview",
+	"Events",
 }
 
 // HasAuditLog reports whether calls are logged. Then each needs its credentials, even
@@ -48,7 +49,7 @@ var readingCalls = []string{
 func (k *Keeper) HasAuditLog() bool { return k.policy.AuditLog != nil }
 
 func (k *Keeper) newAuditEntry(call string) *auditEntry {
-	if k.policy.AuditLog == nil {
+	if k.policy.AuditLog == nil && !isCommand(call) {
 		return nil
 	}
 	return &auditEntry{
@@ -219,11 +220,15 @@ func (t *Tables) grants(users, roles []string) (list []string) {
 	return list
 }
 
+func isRefusal(err error) bool {
+	return errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
+}
+
 // writeLine writes the entry of a call that has ended, if the audit log wants it.
 func (c *call) writeLine(by meter.Caller, took time.Duration, err error) {
 	a := c.auditEntry
-	refused := errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
-	if a == nil || a.changesOnly && !a.changes && !refused {
+	refused := isRefusal(err)
+	if a == nil || a.log == nil || a.changesOnly && !a.changes && !refused {
 		return
 	}
 	user := cmp.Or(a.claimed, by.User, claimedName(c.ctx, err != nil))

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"sync"
 
@@ -280,7 +279,7 @@ func (w *auditedWatches) Add(req kv.WatchRequest) (id kv.WatchID, err error) {
 // Next implements kv.WatchStream.
 func (w *auditedWatches) Next(ctx context.Context) (kv.WatchResponse, error) {
 	resp, err := w.WatchStream.Next(ctx)
-	if errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated) {
+	if isRefusal(err) {
 		w.ended.Do(func() { _ = w.measure(func(*call) error { return err }) })
 	}
 	return resp, err

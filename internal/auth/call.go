@@ -11,7 +11,7 @@ import (
 // call is a client's call in progress. It is the one point at which calls are measured, for the
 // meter and the audit log alike. The node's own calls have the zero value.
 type call struct {
-	// auditEntry is nil without an audit log.
+	// auditEntry may be nil.
 	*auditEntry
 	keeper   *Keeper
 	ctx      context.Context
@@ -48,6 +48,9 @@ func (c *call) end(err error) error {
 	if c.keeper != nil {
 		by := c.caller()
 		c.writeLine(by, c.measured.End(by, &c.usage, err), err)
+		if c.auditEntry != nil && isCommand(c.call) {
+			c.recordCommand(by, err)
+		}
 	}
 	return err
 }

@@ -3,6 +3,8 @@ package auth
 import (
 	"context"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/event"
 )
 
 // RootReset is how the administrator of a node's machine asks for a new password of root.
@@ -32,7 +34,7 @@ func (k *Keeper) serveResets(ctx context.Context, requests RootReset) {
 		}
 		err := k.Change(AsNode(ctx), SetPassword(Root, hash))
 		if err == nil {
-			k.log.Warn("the password of root was reset through the data directory")
+			k.log.Warn("the password of root was reset through the data directory", event.Repair)
 			err = requests.End()
 		}
 		if err != nil {

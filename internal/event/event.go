@@ -18,6 +18,10 @@ const (
 	KindKey    = "event"
 	AboutKey   = "about"
 	SubjectKey = "event_subject"
+	// UserKey has the user who gave a command.
+	UserKey = "user"
+	// StateKey has the new state of a subject, if one message reports all of them.
+	StateKey = "state"
 )
 
 // The kinds of events. Each makes an event of the message that has it.
@@ -49,5 +53,5 @@ func Kinds() (names []string) {
 func About[ID ~uint32 | ~uint64](node ID) slog.Attr { return slog.Uint64(AboutKey, uint64(node)) }
 
 // Subject identifies something that several nodes report, or one node again after a restart.
-// Successive events with the same kind, subject and message are listed once.
+// Successive events with the same kind, subject, shard, tenant, message and state are listed once.
 func Subject(parts ...any) slog.Attr { return slog.String(SubjectKey, fmt.Sprint(parts)) }

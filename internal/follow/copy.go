@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -36,7 +37,7 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	if err := s.checkLastSize(ctx); err != nil {
 		return err
 	}
-	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why)
+	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why, event.Promotion)
 	return s.copy(ctx, head, cause)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -29,7 +30,8 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		if err = d.fenceOld(ctx, source, r); err == nil {
 			found = kv.SourceFenced
 			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
-				int64(head.Revision), "last_shared_revision", int64(r.Loss.ofSource(r.Last)))
+				int64(head.Revision), "last_shared_revision", int64(r.Loss.ofSource(r.Last)),
+				event.Promotion)
 		}
 	}
 	renewed := 0
@@ -44,7 +46,8 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		return err
 	}
 	if found == kv.SourceWritable {
-		d.cfg.Log.Error("the old source takes writes", "its_revision", int64(head.Revision))
+		d.cfg.Log.Error("the old source takes writes", "its_revision", int64(head.Revision),
+			event.Promotion)
 	}
 	next := r.left(found)
 	next.Forced = err != nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -188,7 +189,8 @@ func (s *Store) learn(state wire.ModeState) (*record, error) {
 
 func (s *Store) changed(before, r *record) {
 	if r.Epoch > 0 && (before == nil || before.state() != r.state()) {
-		s.cfg.Log.Info("the state of following has changed", "state", r.state())
+		s.cfg.Log.Info("the state of following has changed", "state", r.state(),
+			event.Promotion, event.Subject())
 	}
 	if before != nil && before.Generation != r.Generation {
 		s.streams.closeBefore(r.Generation)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -92,7 +93,8 @@ func (s *Store) fenceInDoubt(ctx context.Context, m *meeting) error {
 
 // stepDown raises a successor's fence here. A session then saves the keys, and follows.
 func (s *Store) stepDown(ctx context.Context, r *record, f fenceID) error {
-	s.cfg.Log.Warn("another cluster has taken over, so this one becomes its standby")
+	s.cfg.Log.Warn("another cluster has taken over, so this one becomes its standby",
+		event.Promotion)
 	next := *r
 	next.Fence, next.InDoubt = f, false // it may have a fence of its own
 	return s.fenceSelf(ctx, &next, f)

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -83,7 +84,7 @@ func (s *Store) alignTenants(ctx context.Context) error {
 		}
 	})
 	if len(lost) > 0 {
-		s.cfg.Log.Error("tenants without a whole copy are lost", "shards", lost)
+		s.cfg.Log.Error("tenants without a whole copy are lost", "shards", lost, event.Promotion)
 		err = cmp.Or(s.cfg.Host.ChangeMap(ctx, tenancy.Lose(lost)), err)
 	}
 	return err

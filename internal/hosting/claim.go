@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -61,7 +62,7 @@ func (m *Manager) Claim(ctx context.Context, s placement.Settings) (kv.ShardID, 
 		return 0, err
 	}
 	m.cfg.Log.Info("a prefix has become a tenant", "prefix", string(s.Prefix), "tenant", s.Name,
-		"revision", int64(c.versions.through), "bytes", c.versions.bytes)
+		"revision", int64(c.versions.through), "bytes", c.versions.bytes, event.Move)
 	_, _ = m.clear(ctx, shard) // else the leader does it
 	return shard, nil
 }

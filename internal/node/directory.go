@@ -64,6 +64,11 @@ func openDirectory(c Config) (d *datadir.Dir, isNew bool, err error) {
 	if err := d.Open(c.Logger); err != nil {
 		return nil, false, err
 	}
+	if found == nil {
+		if err := d.Events().Remove(); err != nil {
+			return nil, false, errors.Join(err, d.Close())
+		}
+	}
 	return d, found == nil, nil
 }
 

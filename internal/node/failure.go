@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -14,6 +15,8 @@ type failure struct {
 	// path is the data directory.
 	path string
 	once sync.Once
+	// cause is the error, also after somebody has received it.
+	cause atomic.Pointer[error]
 	// failed holds the error until somebody receives it.
 	failed chan error
 	// engineDown is closed when the engine or a worker has failed, and may not answer any more.
@@ -26,7 +29,10 @@ type failure struct {
 // fail stops the node with an error. The first error counts, as it may cause the
 // others.
 func (f *failure) fail(err error) {
-	f.once.Do(func() { f.failed <- datadir.ExplainDisk(f.path, err) })
+	f.once.Do(func() {
+		f.cause.Store(&err)
+		f.failed <- datadir.ExplainDisk(f.path, err)
+	})
 }
 
 // engineFailed reports a failure of the engine, after which it may not even be closed.

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -93,7 +94,7 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 			k.log.Debug("a node that has left is still in the map", "name", name, "error", err)
 			continue
 		}
-		k.log.Info("a node has left the cluster", "name", name)
+		k.log.Info("a node has left the cluster", "name", name, event.Node, event.About(id))
 	}
 }
 

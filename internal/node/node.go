@@ -162,6 +162,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards.Subscribe(n.updateTenants)
 	n.shards.Subscribe(n.tenantModes.mapChanged)
 	n.Answer(restoredTopic, n.answerRestored)
+	n.OnFindings(n.logFindings)
 	n.Answer(tenantsTopic, n.answerTenants)
 	n.monitor.open()
 	_, err := transport.Listen(transport.Options{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -125,39 +126,42 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 	}
 	if grown := step.Grown; grown != nil && grown.Load > 0 {
 		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
-			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At))
+			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At), event.Split)
 	} else if grown != nil {
 		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
-			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At))
+			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At),
+			event.Split)
 	}
 	if shrunk := step.Shrunk; shrunk != nil && shrunk.Cut {
 		p.log.Info("merges two shards, because many transactions span shards",
-			"shard", shrunk.Shard, "into", shrunk.Into, "bytes", shrunk.Bytes)
+			"shard", shrunk.Shard, "into", shrunk.Into, "bytes", shrunk.Bytes, event.Merge)
 	} else if shrunk != nil {
 		p.log.Info("merges two shards, because they are small and quiet", "shard", shrunk.Shard,
-			"into", shrunk.Into, "bytes", shrunk.Bytes)
+			"into", shrunk.Into, "bytes", shrunk.Bytes, event.Merge)
 	}
 	for _, mv := range step.Moves {
 		switch {
 		case mv.Lost:
 			p.log.Warn("replaces a copy of a node that nobody reaches", "shard", mv.Shard,
-				"lost", p.nameOf(mv.From), "on", p.nameOf(mv.To))
+				"lost", p.nameOf(mv.From), "on", p.nameOf(mv.To), event.Move)
 		case mv.Full:
 			p.log.Warn("moves a copy of a shard off a node that is nearly full", "shard", mv.Shard,
-				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To))
+				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To), event.Move)
 		case mv.ClientNode != 0:
 			p.log.Info("has another node lead a shard, because its clients ask there",
-				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode))
+				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode), event.Move)
 		case mv.Avoided:
 			p.log.Info("has another node lead a shard, because its leader avoids leading",
-				"shard", mv.Shard)
+				"shard", mv.Shard, event.Move)
 		case mv.To == 0:
-			p.log.Info("has another node lead a shard, to spread the load", "shard", mv.Shard)
+			p.log.Info("has another node lead a shard, to spread the load", "shard", mv.Shard,
+				event.Move)
 		case mv.From == 0:
-			p.log.Info("adds a copy of a shard", "shard", mv.Shard, "on", p.nameOf(mv.To))
+			p.log.Info("adds a copy of a shard", "shard", mv.Shard, "on", p.nameOf(mv.To),
+				event.Move)
 		default:
 			p.log.Info("moves a copy of a shard, to spread the load", "shard", mv.Shard,
-				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To))
+				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To), event.Move)
 		}
 	}
 }

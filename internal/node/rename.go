@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -162,6 +163,6 @@ func (k *mapKeeper) keepName(stored *placement.Node) error {
 	if !called || err != nil || k.dir.Desc.Name == stored.Name {
 		return err
 	}
-	k.log.Info("the node is renamed", "from", k.dir.Desc.Name, "to", stored.Name)
+	k.log.Info("the node is renamed", "from", k.dir.Desc.Name, "to", stored.Name, event.Node)
 	return k.dir.Rename(stored.Name)
 }

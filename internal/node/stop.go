@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -41,6 +42,11 @@ const (
 // seconds after the transfers, even if the disk does not answer any more.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
+		if cause := n.cause.Load(); cause != nil {
+			n.log.Info("stops by itself", event.Node, "cause", *cause)
+		} else {
+			n.log.Info("stops", event.Node)
+		}
 		closed := make(chan error, 1)
 		go func() {
 			n.handover(ctx)

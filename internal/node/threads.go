@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -130,7 +131,8 @@ func (n *Node) startThreads() error {
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
 		"timers", n.cfg.Timers.String(),
 		"engine", string(n.dir.Desc.EngineName()), "cache_bytes", n.cfg.blockCacheBytes(),
-		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String())
+		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String(),
+		event.Node)
 	n.threads.start(list)
 	for _, t := range list {
 		n.shards.Subscribe(t.mapChanged)

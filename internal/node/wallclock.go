@@ -12,7 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
-	logged "github.com/miruvor/miruvor/internal/event"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -103,9 +103,9 @@ func (m *monitor) compareClocks(c *health.Cluster) {
 	w.jumped = 0
 	w.mu.Unlock()
 	if by := health.FormatOffset(jumped); jumped > health.ClockTolerance {
-		m.node.log.Warn("the clock has jumped forward", logged.Node, "by", by)
+		m.node.log.Warn("the clock has jumped forward", event.Node, "by", by)
 	} else if jumped < -health.ClockTolerance {
-		m.node.log.Warn("the clock has jumped back", logged.Node, "by", by)
+		m.node.log.Warn("the clock has jumped back", event.Node, "by", by)
 	}
 }
 

@@ -14,6 +14,7 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/eventlog"
 	"github.com/miruvor/miruvor/internal/node/samples"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
@@ -49,8 +51,9 @@ type Options struct {
 	// Prepare, unless nil, is called just before the node starts, and may change its settings.
 	Prepare func(context.Context, *node.Config) error
 
-	// history and node are set by Start, for the client port.
+	// history, events and node are set by Start, for the client port.
 	history *samples.History
+	events  *eventlog.Log
 	node    online.Node
 }
 
@@ -86,6 +89,9 @@ func Start(ctx context.Context, c *config.Resolved, o Options) (*Server, error) 
 
 func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err error) {
 	registry := prometheus.NewRegistry()
+	o.events = eventlog.New()
+	registry.MustRegister(o.events.Metrics()...)
+	c.Node.Logger = slog.New(o.events.Handler(c.Node.Logger.Handler()))
 	if err := s.openAuditLog(&c, o.Stderr, registry); err != nil {
 		return err
 	}
@@ -103,6 +109,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
 		return err
 	}
+	s.node.KeepEvents(o.events)
 	if err := s.startMeter(ctx, &c, registry); err != nil {
 		return err
 	}

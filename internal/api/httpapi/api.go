@@ -36,6 +36,7 @@ import (
 	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/eventlog"
 	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
@@ -74,6 +75,8 @@ type Options struct {
 	Meter *meter.Meter
 	// Samples has the last hour of all nodes. If nil, there is no route for it.
 	Samples *samples.History
+	// Events has the events of the cluster. If nil, there is no route for them.
+	Events *eventlog.Log
 	// Versions serves du, history, undo and revisions by time. If nil, their routes are not found.
 	Versions inspect.Cluster
 	// Backups needs Users and Versions. If nil, it has no routes.

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/eventlog"
 	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
@@ -34,5 +35,5 @@ var allRoutes = Options{
 	Backups:  &online.Service{},
 	Profiles: http.DefaultServeMux, Registry: prometheus.NewRegistry(), Maintainer: kvfake.New(),
 	Nodes: kvfake.New(), Users: new(auth.Keeper), Meter: new(meter.Meter),
-	Samples: new(samples.History),
+	Samples: new(samples.History), Events: eventlog.New(),
 }

@@ -101,6 +101,10 @@ func (a *api) optionalRoutes(opts Options) (routes []route) {
 		routes = append(routes,
 			route{"/v1/samples", ofCluster, []method{{"GET", a.listSamples(opts.Samples)}}})
 	}
+	if opts.Events != nil {
+		routes = append(routes,
+			route{"/v1/events", ofCluster, []method{{"GET", a.listEvents(opts.Events)}}})
+	}
 	if opts.Profiles != nil {
 		routes = append(routes, route{pprofRoute, ofCluster, []method{
 			{"GET", a.profile(opts.Profiles)},

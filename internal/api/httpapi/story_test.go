@@ -100,6 +100,7 @@ func newStory(t *testing.T, doc *description) *story {
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 		Promoter: promoter{}, Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
+		Events:   newEvents(t),
 		Versions: s.fake,
 	}))
 	t.Cleanup(s.server.Close)

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -42,7 +43,7 @@ func (s *Service) Restore(
 	}
 	s.restores.WithLabelValues("done").Inc()
 	s.cfg.Log.Info("tenant restored", "tenant", j.done.Name, "shard", j.done.Shard,
-		"from_revision", int64(j.done.From), "revision", int64(j.done.Revision))
+		"from_revision", int64(j.done.From), "revision", int64(j.done.Revision), event.Repair)
 	return &j.done, nil
 }
 

@@ -15,7 +15,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: term.GroupClient, Title: "Clients:"})
 	root.AddCommand(newPut(), newGet(), newDel(), newScan(), newTxn(), newWatch(), newLease(),
 		newLoad(), newDump(), newUser(), newRole(), newAuth(), newCompact(), newStatus(), newTop(),
-		newSlow(),
+		newSlow(), newEvents(),
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild(),
 		newPromote())
 	root.AddCommand(newDu(), newHistory(), newUndo(), newTenant())

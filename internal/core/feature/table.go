@@ -53,6 +53,7 @@ const (
 	LostTenants
 	Catalog
 	StagedCopies
+	Events
 
 	count
 )
@@ -138,6 +139,7 @@ var table = [count]row{
 		name: "a put beside a delete of its key", level: Level040, needs: Members,
 		refusal: "a transaction can put and delete the same key", barsDowngrade: true, format: 5,
 	},
+	Events:      {name: "events", level: Level040, needs: Server},
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
 	Findings:    {name: "findings of a node's health", level: Level040, needs: Server},
 	Setbacks:    {name: "times after the clocks were set back", level: Level040, needs: Members},

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -157,7 +158,8 @@ func (m *Machine) JoinFailed(now wire.Instant, err error, refused bool) {
 
 // Joined takes the success of a JoinRequest.
 func (m *Machine) Joined(j Joined) {
-	m.cfg.Logger.Info("joins a cluster", "cluster", j.Cluster.String(), "id", uint64(j.Node))
+	m.cfg.Logger.Info("joins a cluster", "cluster", j.Cluster.String(), "id", uint64(j.Node),
+		event.Node)
 	if home := m.findHome(); !j.Founding.Exists() && home != nil && home.Cluster == j.Cluster {
 		j.Founding = home.Founding
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -109,7 +110,7 @@ func (m *Machine) enterAsListed(home *Report) Step {
 		return Step{}
 	}
 	m.cfg.Logger.Warn("the cluster exists already; this node rejoins as a replacement",
-		"peer", home.Node.Name)
+		"peer", home.Node.Name, event.Repair)
 	if home.version() > s.Map.Version() {
 		s.Map = home.Map
 	}

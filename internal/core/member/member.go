@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -291,7 +292,7 @@ func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 		return errors.Join(m.endReturn(), m.decide())
 	case m.id.Role == wire.RoleUndecided:
 		m.cfg.Logger.Warn("this node had another data directory before; "+
-			"it rejoins as a replacement", "peer", from, "known", known)
+			"it rejoins as a replacement", "peer", from, "known", known, event.Repair)
 		return m.become(wire.RoleReplacement)
 	case m.id.Role == wire.RoleFounder && m.id.Returns:
 		m.confirmed[from] = known

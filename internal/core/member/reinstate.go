@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -58,7 +59,7 @@ func (m *Member) endReturn() error {
 		return nil
 	}
 	m.id.Returns = false
-	m.cfg.Logger.Info("this data directory was set aside, and is back")
+	m.cfg.Logger.Info("this data directory was set aside, and is back", event.Repair)
 	return WriteIdentity(m.cfg.Engine, m.id)
 }
 

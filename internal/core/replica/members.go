@@ -12,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -357,6 +358,7 @@ func (m *Members) apply(b engine.Batch, e *raftpb.Entry) error {
 		quorum: m.change.quorum || promotes || cc.GetType() == raftpb.ConfChangeRemoveNode,
 	}
 	m.reads.askAgain()
-	m.log.Info("members changed", "epoch", next.MemberEpoch, "copies", nodesOf(next.Replicas))
+	m.log.Info("members changed", "epoch", next.MemberEpoch, "copies", nodesOf(next.Replicas),
+		event.Move, event.Subject(next.MemberEpoch, e.GetIndex()))
 	return putDescriptor(b, next)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -165,7 +166,8 @@ func (t *MergeTarget) committed(_ wire.Instant, out *Output) {
 		return
 	}
 	t.took, out.FlushSoon = false, true
-	t.log.Info("has taken the keys of another shard", "from", t.state.desc.Merge.With)
+	t.log.Info("has taken the keys of another shard", "from", t.state.desc.Merge.With,
+		event.Merge, event.Subject(t.state.desc.Merge.With))
 	if t.feed.buffer.on { // which lacks the events of the other shard
 		t.feed.buffer.start(t.state.applied.Revision, t.feed.buffer.bytesMax)
 	}

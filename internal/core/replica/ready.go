@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -114,7 +115,7 @@ func (r *Replica) trackRole(rd raft.Ready, out *Output) {
 	begins := leader && (!r.role.leader || term != r.role.term)
 	r.role.term, r.role.leader = term, leader
 	if begins {
-		r.log.Info("became leader", "term", term)
+		r.log.Info("became leader", "term", term, event.Election)
 		r.leaderLease.lead()
 		r.leaseRecords.batch = 0
 		r.revisions.lastAssigned = r.state.applied.Revision

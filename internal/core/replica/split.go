@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -416,7 +417,8 @@ func (s *Splits) committed(_ wire.Instant, out *Output) {
 		Shard: s.made.Child, First: s.made.first, Closed: wire.Closed{Revision: s.made.closed},
 	}
 	s.made, s.role.pause, s.drain = nil, notPaused, drain{}
-	s.log.Info("was split", "at", s.state.desc.End, "child", birth.Shard)
+	s.log.Info("was split", "at", s.state.desc.End, "child", birth.Shard,
+		event.Split, event.Subject(birth.Shard))
 	birth.Counts = s.derived.Split(s.cfg.Engine, s.state.desc.Range(), s.cfg.Bounds.PartKeysMax)
 	out.Births = append(out.Births, birth)
 	s.refuseOthers(out)

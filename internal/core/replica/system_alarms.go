@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -91,6 +92,7 @@ func (a *Alarms) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	raised, changed := c.apply(a.applied.Raised)
 	if changed {
 		a.applied = keyspace.Alarms{Index: e.GetIndex(), Raised: raised}
+		a.logChange(e, c)
 	}
 	a.respond(e, c.seq, a.response(changed))
 	if !changed {
@@ -98,6 +100,21 @@ func (a *Alarms) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	}
 	return b.Set(keyspace.MetaKey(nil, a.cfg.Shard, keyspace.KindAlarms),
 		keyspace.AppendAlarms(nil, a.applied))
+}
+
+func (a *Alarms) logChange(e *raftpb.Entry, c alarmChange) {
+	name, node := c.alarm.Kind.String(), c.alarm.Node
+	if c.alarm.IsFence() {
+		name, node = "fence", 0
+	}
+	marks := []any{
+		"alarm", name, event.Alarm, event.About(node), event.Subject(e.GetTerm(), e.GetIndex()),
+	}
+	if c.raise {
+		a.log.Warn("an alarm is raised", marks...)
+	} else {
+		a.log.Info("an alarm is cleared", marks...)
+	}
 }
 
 // alarmChange is the log entry for a change of an alarm.

@@ -45,7 +45,8 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 		d.Desc.Node, d.Desc.Restored = found.id.Node, nil
 		d.Desc.Cluster, d.Desc.Recovering = d.Desc.Recovering, 0
 		found.Cluster = d.Desc.Cluster
-		return inOrder(func() error { return step("finish") }, d.UnmarkDiverged, d.WriteDescription)
+		err = inOrder(func() error { return step("finish") }, d.UnmarkDiverged, d.WriteDescription)
+		return recorded(err, d, "recovered as a cluster of its own", "cluster", found.Cluster)
 	})
 	return found, err
 }

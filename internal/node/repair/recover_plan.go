@@ -33,7 +33,7 @@ func ApplyPlan(dir string, plan *recovery.Plan) error {
 		if err != nil {
 			return err
 		}
-		return d.FollowMap(id)
+		return recorded(d.FollowMap(id), d, "recovered by a plan")
 	})
 }
 

@@ -79,7 +79,7 @@ func RecoverShardsFS(files vfs.FS, dir string, loss Loss) (survey Survey, err er
 		survey, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Survey, error) {
 			return revive(d, e, log, loss)
 		})
-		return err
+		return recorded(err, d, "recovered the shards that had lost their majority")
 	})
 	return survey, err
 }

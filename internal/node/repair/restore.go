@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -151,7 +152,8 @@ func (r *restorer) run() (err error) {
 		return errors.Join(err, d.Clear()) // node.json still refuses other nodes
 	}
 	d.Desc.Restored.Finished = true
-	return d.WriteDescription()
+	return recorded(d.WriteDescription(), d, "restored from a backup",
+		"revision", int64(r.result.Revision), event.Subject(r.result.Cluster))
 }
 
 func (r *restorer) description() datadir.Description {

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -64,7 +65,7 @@ func (s *start) elect(ctx context.Context, from *etcddir.Dir) error {
 		return err
 	}
 	s.cfg.Logger.Info("has taken over the data of etcd",
-		"etcd_files", s.dir.join(datadir.TakeoverDir, datadir.EtcdDir))
+		"etcd_files", s.dir.join(datadir.TakeoverDir, datadir.EtcdDir), event.Node)
 	return nil
 }
 

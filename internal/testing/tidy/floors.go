@@ -43,6 +43,7 @@ var floors = map[string]int{
 	"internal/storage":           2,  // opens an engine by its name
 	"internal/storage/raftlog":   2,  // the shared durable log
 	"internal/node/overview":     3,  // a cluster as all its nodes see it
+	"internal/node/eventlog":     3,  // the events of all nodes
 	"internal/node/samples":      3,  // the last hour of all nodes
 	"internal/core/mvcc":         2,  // versions, evaluation, history
 	"internal/core/placement":    2,  // the shard map

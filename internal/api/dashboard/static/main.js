@@ -1,5 +1,6 @@
 // The frame of the dashboard: which page is shown, and who is signed in.
 
+import { eventsPage } from './cluster/events.js'
 import { clusterPage } from './cluster/page.js'
 import { usersPage } from './cluster/users.js'
 import { changesPage } from './keys/changes.js'
@@ -16,6 +17,7 @@ import { tenantsPage } from './tenants/page.js'
 
 const pages = [
   { name: '', title: 'Cluster', draw: clusterPage },
+  { name: 'events', title: 'Events', draw: eventsPage },
   { name: 'load', title: 'Load', draw: loadPage },
   { name: 'slow', title: 'Slow requests', draw: slowPage },
   { name: 'space', title: 'Space', draw: spacePage },
