@@ -83,7 +83,22 @@ func (b *batch) DeleteRange(start, end []byte) error {
 	if bytes.Compare(start, end) >= 0 {
 		return nil
 	}
+	b.engine.sealBefore(start, end)
 	return b.add(kindDeleteRange, start, end, nil)
+}
+
+// coveredMax is about how many keys a range deletion may cover in its own memtable. Each seek into
+// or before them steps over all of them, while it skips those of older memtables at once.
+const coveredMax = 512
+
+func (e *Engine) sealBefore(start, end []byte) {
+	if e.enter() != nil {
+		return
+	}
+	defer e.leave()
+	r := C.rocks_seal(e.db, chars(start), C.size_t(len(start)), chars(end), C.size_t(len(end)),
+		coveredMax)
+	_ = e.wrap(r, "flush") // the commit then fails too
 }
 
 func (b *batch) Empty() bool { return b.data == nil || b.count == 0 }

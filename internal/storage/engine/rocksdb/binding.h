@@ -46,6 +46,9 @@ rocks_result rocks_manifest(rocks_db* db);
 // rocks_get copies a value to buf if it fits; size is its length. snapshot may be NULL.
 rocks_result rocks_get(rocks_db* db, const void* snapshot, int durable, const char* key,
                        size_t n, char* buf, size_t cap);
+// rocks_seal begins a new memtable, if about more than so many keys of a range are in memtables.
+rocks_result rocks_seal(rocks_db*, const char* start, size_t ns, const char* end, size_t ne,
+                        uint64_t keys);
 // rocks_seek copies the first pair at or after seek that has its first prefix bytes. size is
 // the length of both together, count that of the key.
 rocks_result rocks_seek(rocks_db* db, const void* snapshot, const char* seek, size_t n,

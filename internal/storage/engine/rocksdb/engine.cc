@@ -203,6 +203,16 @@ rocks_result rocks_flush(rocks_db* d) {
   return result(d->db->Flush(o));
 }
 
+rocks_result rocks_seal(rocks_db* d, const char* start, size_t ns, const char* end, size_t ne,
+                        uint64_t keys) {
+  uint64_t count = 0, bytes = 0;
+  d->db->GetApproximateMemTableStats(Range(Slice(start, ns), Slice(end, ne)), &count, &bytes);
+  FlushOptions o;
+  o.allow_write_stall = true;
+  o.wait = false;
+  return result(count > keys ? d->db->Flush(o) : Status::OK());
+}
+
 rocks_result rocks_manifest(rocks_db* d) { return manifest(d->db.get()); }
 
 rocks_result rocks_get(rocks_db* d, const void* snapshot, int durable, const char* key,
@@ -221,6 +231,11 @@ rocks_result rocks_seek(rocks_db* d, const void* snapshot, const char* seek, siz
   ReadOptions o = read_options(snapshot);
   o.total_order_seek = !filtered;
   o.prefix_same_as_start = filtered;
+  // Without a bound, it steps over all deleted keys that follow.
+  std::string end(seek, prefix);
+  while (!end.empty() && ++end.back() == 0) end.pop_back();
+  Slice upper(end);
+  if (!end.empty()) o.iterate_upper_bound = &upper;
   uint64_t failed = failed_reads();
   std::unique_ptr<Iterator> it(d->db->NewIterator(o));
   it->Seek(Slice(seek, n));
