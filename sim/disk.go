@@ -26,6 +26,11 @@ type disk struct {
 	stalled bool
 	// flushTakes is the time that the flush after a split takes in a driven cluster.
 	flushTakes time.Duration
+	// syncTakes is the time of a sync there.
+	syncTakes time.Duration
+	// began is the start of the current group, and took the time of the slowest since measure.
+	began Time
+	took  time.Duration
 }
 
 // job is a save, and the thread to notify when it is done. The zero job only makes the log write.
@@ -45,7 +50,7 @@ func (d *disk) start() {
 	if d.busy || len(d.queue) == 0 {
 		return
 	}
-	d.busy = true
+	d.busy, d.began = true, d.node.c.now
 	d.after(5*time.Microsecond, func() {
 		n := 1
 		for n < len(d.queue) && d.queue[n].save.Install == nil {
@@ -92,6 +97,10 @@ func (d *disk) append(group []job) {
 	if mutant.Is(mutant.AckBeforeSync) { // the other half is in package replica
 		d.tellSaved(group)
 	}
+	if d.syncTakes > 0 {
+		d.node.whenRunning(d.syncTakes, func() { d.sync(group) })
+		return
+	}
 	if c := d.node.c; c.cfg.Sync > 0 {
 		d.node.after(d.latency(0)+c.between(c.cfg.Sync/2, c.cfg.Sync), func() { d.sync(group) })
 		return
@@ -108,6 +117,7 @@ func (d *disk) sync(group []job) {
 		d.tellSaved(group)
 	}
 	d.busy, d.stage = false, atRest
+	d.took = max(d.took, time.Duration(d.node.c.now-d.began), time.Microsecond)
 	d.start()
 }
 

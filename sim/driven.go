@@ -29,6 +29,8 @@ type Options struct {
 	Mutant mutant.Mutant
 	// Pebble uses the storage engine of real nodes.
 	Pebble bool
+	// Health makes the nodes probe each other, and act on their findings.
+	Health bool
 	// Recovers prepares for Cluster.Recover: nodes store their maps, and move replicas.
 	Recovers bool
 	// Replied is called with each reply of a worker, Stopped when a process has ended.

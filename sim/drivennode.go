@@ -58,6 +58,9 @@ func (n *Node) CrashAfter(effects int) { n.n.crashAfter = effects }
 // StopClock stops the node's clock for a time, as a hypervisor does that pauses the machine.
 func (n *Node) StopClock(d time.Duration) { n.n.clock.stop(n.n.c.now, n.n.c.now+Time(d)) }
 
+// SetWallClock sets how far the node's wall clock is ahead of the true time.
+func (n *Node) SetWallClock(ahead time.Duration) { n.n.wallOffset = ahead }
+
 // Wipe ends the process, and deletes the directory.
 func (n *Node) Wipe() {
 	if n.Runs() {
@@ -116,6 +119,9 @@ func (n *Node) Resume() {
 
 // StallDisk stops the node's log writes until it is called with false.
 func (n *Node) StallDisk(stalled bool) { n.n.disk.stalled = stalled }
+
+// SlowDisk sets the time that a sync of the log takes.
+func (n *Node) SlowDisk(takes time.Duration) { n.n.disk.syncTakes = takes }
 
 // SlowFlush delays the flushes after which the node opens new shards.
 func (n *Node) SlowFlush(takes time.Duration) { n.n.disk.flushTakes = takes }

@@ -55,6 +55,7 @@ type node struct {
 	clock     clock
 	program   program
 	timers    *timing.Timers
+	monitor   *monitor
 	faultState
 	membership
 }
@@ -75,6 +76,8 @@ type faultState struct {
 	postponed  []func()
 	crashAfter int
 	leaving    bool
+	// wallOffset is how far the wall clock is ahead.
+	wallOffset time.Duration
 	// shedding nodes drop entries from leaders.
 	shedding bool
 	// A suspended process stands still until Resume, which runs the events in later.
@@ -175,6 +178,7 @@ func (n *node) start() {
 	}
 	n.work(true)
 	n.greet()
+	n.startMonitor()
 	if n.c.driven == nil {
 		if !n.c.cfg.flushesSeldom() {
 			n.flushNowAndThen()
@@ -345,7 +349,7 @@ func (n *node) receive(from kv.NodeID, m wire.Message) {
 		return
 	}
 	n.checkKnowsMessage(&m)
-	if !n.serves() || n.sheds(&m) {
+	if n.monitor.takes(from, &m) || !n.serves() || n.sheds(&m) {
 		return
 	}
 	if m.Response != nil && watch.Owns(m.Response.ID) {

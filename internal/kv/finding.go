@@ -11,7 +11,7 @@ type Finding struct {
 	// Shard is set if only the node's replica of this shard is affected.
 	Shard    *ShardID `json:"shard,omitempty"`
 	Severity Severity `json:"severity"`
-	// Unready is true if the node fails its health checks, because another one serves better.
+	// Unready is true if the node fails its health checks.
 	Unready bool `json:"unready,omitempty"`
 	// Cause is a clause that names the node. Remedy has whole sentences.
 	Cause  string `json:"cause"`

@@ -98,7 +98,7 @@ type StorageStatus struct {
 	// DiskUsedBytes is what all programs store in that file system, 0 from nodes of earlier
 	// versions.
 	DiskUsedBytes int64 `json:"disk_used_bytes,omitempty"`
-	// Slow is true if a write took longer than a second within the last minute.
+	// Slow is true if the disk is found to be slow, or to hang.
 	Slow bool `json:"slow,omitempty"`
 	// NoRoomFor lists the shards whose replica did not fit on the disk in the last few minutes.
 	NoRoomFor []ShardID `json:"no_room_for,omitempty"`

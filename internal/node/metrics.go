@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/core/control"
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -62,7 +63,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	listed := map[kv.ShardID]bool{}
 	for i, t := range c.n.threads.get() {
 		var load worker.Load
-		if !t.call(ctx, func(_ wire.Instant, w *worker.Worker) { load = w.Load() }) {
+		if !t.inspect(ctx, func(_ wire.Instant, w *worker.Worker) { load = w.Load() }) {
 			if c.n.hasEngineFailed() {
 				return
 			}
@@ -100,11 +101,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(startTook, c.n.opened.log.Seconds(), "log")
 	out.put(startTook, c.n.opened.engine.Seconds(), "engine")
 	out.set(engineMetrics, c.n.engine.Metrics())
-	out.put(engineSlowWrites, float64(c.n.slowDisk.engine.Load()))
+	out.put(engineSlowWrites, float64(c.n.disks.engine.slow.Load()))
 	out.put(engineBehind, float64(c.n.space.behindCount.Load())*spacePause.Seconds())
 	out.put(enginePrefetched, float64(c.n.measured.prefetched.Load()))
 	out.log(c.n.raftlog.Metrics())
-	out.put(logSlowWrites, float64(c.n.slowDisk.raftLog.Load()))
+	out.put(logSlowWrites, float64(c.n.disks.log.slow.Load()))
 	out.bulk(c.n.limiters.bulk)
 	for shard, e := range c.n.limiters.all() {
 		if isListed(shard) {
@@ -120,6 +121,8 @@ type sink struct{ ch chan<- prometheus.Metric }
 type survival struct {
 	failures int
 	until    time.Time
+	// found are the findings of that time.
+	found health.Findings
 }
 
 // survivalPauses times assessPause is how long a survival is repeated: every node is scraped, and
@@ -129,13 +132,14 @@ const survivalPauses = 10
 func (s sink) safety(ctx context.Context, n *Node) {
 	m, last := n.namedMap(), n.survival.Load()
 	s.put(votingMembers, float64(m.Voters()))
-	if last == nil || time.Now().After(last.until) {
+	found := n.Findings()
+	if last == nil || time.Now().After(last.until) || len(found.Without(last.found)) > 0 {
 		reports, err := n.reports(ctx)
 		if err != nil {
 			return // its disk hangs
 		}
 		until := time.Now().Add(survivalPauses * assessPause(&m))
-		last = &survival{placement.Assess(&m, reports).Survives(), until}
+		last = &survival{placement.Assess(&m, reports).Survives(), until, found}
 		n.survival.Store(last)
 	}
 	s.put(failuresSurvived, float64(last.failures))

@@ -220,13 +220,13 @@ var startTook = declare("start_seconds",
 // The node counts these for the engine and the log.
 var (
 	engineSlowWrites = declare("engine_slow_writes_total",
-		"Operations on the engine's files that took more than a second.")
+		"Operations on the engine's files that took over a second, and each further second.")
 	engineBehind = declare("engine_behind_seconds_total",
 		"Time in which the leaders here took no writes, because the engine was behind.")
 	enginePrefetched = declare("engine_prefetched_total",
 		"Versions that were read ahead, many at a time, because reads waited for the disk.")
 	logSlowWrites = declare("log_slow_writes_total",
-		"Writes and syncs of the Raft log that took more than a second.")
+		"Writes and syncs of the Raft log that took over a second, and each further second.")
 )
 
 // engineMetrics declares the metrics of engine.Metrics.

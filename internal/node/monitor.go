@@ -11,7 +11,9 @@ import (
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 // healthTopic asks a node for its health.Facts.
@@ -73,7 +75,10 @@ func (m *monitor) answer([]byte) []byte {
 
 // run makes rounds until the node stops.
 func (m *monitor) run() {
-	for sleep(m.node.stopping, health.Interval) {
+	for sleep(m.node.stopping, health.TickInterval) {
+		if !m.tick() {
+			continue
+		}
 		in := m.measure()
 		m.mu.Lock()
 		probes := m.core.Round(m.node.cfg.hooks.clock(), in)
@@ -85,18 +90,46 @@ func (m *monitor) run() {
 	}
 }
 
+func (m *monitor) tick() (roundDue bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.core.Tick(m.node.cfg.hooks.clock())
+}
+
 func (m *monitor) measure() *health.Measured {
 	n := m.node
-	in := &health.Measured{Election: n.cfg.Timers.Election()}
-	peers := n.membership.state().peers
-	for _, node := range n.nodes() {
-		in.Members = append(in.Members, health.Member{
-			Node: node.ID, Name: kv.NodeName(node.ID, node.Name),
-			Connected: n.transport.Connected(node.ID),
-			Old:       !feature.Findings.In(peers[node.ID].Level),
-		})
+	in := &health.Measured{Election: n.cfg.Timers.Election(), Members: m.members()}
+	log := health.Writes{Waiting: n.writer.Busy()}
+	log.Mean, log.Longest = n.writer.TakeSmallSyncs()
+	in.Disks[health.LogDisk] = n.disks.log.measure(log)
+	in.Disks[health.EngineDisk] = n.disks.engine.measure(health.Writes{})
+	for _, t := range n.threads.get() {
+		in.Stuck = max(in.Stuck, t.sincePass())
 	}
 	return in
+}
+
+func (m *monitor) members() (members []health.Member) {
+	n, state := m.node, m.node.membership.state()
+	links := map[kv.NodeID]transport.PeerStatus{}
+	for _, p := range n.transport.Peers() {
+		links[p.Node.ID] = p
+	}
+	for _, node := range n.nodes() {
+		if node.ID != n.self.ID && !state.Founding.Exists() {
+			continue // they are no peers yet
+		}
+		link := links[node.ID]
+		peer, greeted := state.peers[node.ID]
+		member := health.Member{
+			Node: node.ID, Name: kv.NodeName(node.ID, node.Name),
+			Connected: link.Connected, Relayed: link.Via != 0, Connects: link.Counters.Connects,
+			Old: greeted && !feature.Findings.In(peer.Level),
+		}
+		member.Sent, member.Lost = n.transport.Packets(node.ID)
+		members = append(members, member)
+	}
+	return members
 }
 
 // probe sends a probe, and passes on its answer.
@@ -106,7 +139,7 @@ func (m *monitor) probe(p health.Probe) {
 	defer cancel()
 	var facts *health.Facts
 	asked := time.Now()
-	data, err := n.askTopic(ctx, p.To, &wire.StatusRequest{Topic: healthTopic})
+	data, err := n.askTopic(ctx, p.To, &wire.StatusRequest{Topic: healthTopic, Query: p.Padding()})
 	if err == nil {
 		err = json.Unmarshal(data, &facts)
 	}
@@ -130,6 +163,14 @@ func (m *monitor) publish(in *health.Measured) {
 	m.compareClocks(cluster)
 	found := health.Find(cluster)
 	m.node.found.Store(&found)
+	if len(found)+len(before) > 0 {
+		tell := func(_ wire.Instant, w *worker.Worker) { w.Replicas().SetFindings(found) }
+		for _, t := range m.node.threads.get() {
+			if !t.isStuck() {
+				t.inbox.put(input{run: tell})
+			}
+		}
+	}
 	if begun, ended := found.Without(before), before.Without(found); len(begun)+len(ended) > 0 {
 		for _, tell := range listeners {
 			tell(begun, ended)

@@ -209,6 +209,8 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.answerTopics)
 	n.running.Go(n.monitor.run)
 	n.running.Go(n.monitor.compareFirst)
+	n.running.Go(func() { n.proveDisk(&n.disks.log, datadir.LogDir) })
+	n.running.Go(func() { n.proveDisk(&n.disks.engine, datadir.EngineDir) })
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)

@@ -63,8 +63,6 @@ const (
 	// flushPause is the time between two flushes while the quota is exceeded. Only a flush tells
 	// the engine how much space deletions free, and how well new data is compressed.
 	flushPause = time.Second
-	// writablePause is the time between two checks whether the disk can be written.
-	writablePause = 2 * time.Second
 	// alarmTimeout bounds a try to raise the alarm.
 	alarmTimeout = 2 * timing.Commit
 )
@@ -112,15 +110,10 @@ func (s *space) run() {
 	tick := time.NewTicker(spacePause)
 	defer tick.Stop()
 	for i := 0; ; i++ {
-		err := s.dir.CheckPresent()
-		if err == nil && i%int(writablePause/spacePause) == 0 {
-			err = s.dir.CheckWritable()
-		}
-		if err != nil {
+		if err := s.dir.CheckPresent(); err != nil {
 			s.fail(err)
 		}
 		s.measureLag()
-		s.slowDisk.checkLog(s.dir.Join(datadir.LogDir), s.writer.Busy(), s.log)
 		m := s.update()
 		if m.overQuota() && m.freeBytes >= m.reserveBytes && i%int(flushPause/spacePause) == 0 {
 			_ = s.engine.Flush() // an engine whose flush fails stops the node

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -26,18 +27,18 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
-		Tenants: m.TenantsStatus(n.isRunning), Findings: slices.Clone(n.Findings()),
+		Tenants: m.TenantsStatus(n.isRunning),
 	}
-	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
+	st.Revision = n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}
 	for _, t := range n.threads.get() {
-		ok := t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
+		ok := t.inspect(ctx, func(_ wire.Instant, w *worker.Worker) {
 			st.Shards = append(st.Shards, w.Replicas().Status()...)
 			st.Revision = max(st.Revision, w.Revisions().Allocated())
 			w.Replicas().Joining(joining, voting)
 		})
-		if !ok {
+		if !ok && !t.isStuck() {
 			return st, cmp.Or(ctx.Err(), kv.ErrStopped)
 		}
 	}
@@ -54,7 +55,8 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 			st.Revision = max(st.Revision, s.Revision)
 		}
 	}
-	if n.threads.get() != nil && n.readiness(st.Shards).LacksReplicas() {
+	if n.threads.get() != nil && !n.Findings().Has(st.Node, health.WorkerStuck) &&
+		n.readiness(st.Shards).LacksReplicas() {
 		joining[st.Node] = true
 	}
 	st.Nodes = n.nodeStatus(joining, voting)
@@ -65,6 +67,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	if st.Waiting == "" && n.widening.Load() {
 		st.Waiting = "all members of the new cluster to get their replicas"
 	}
+	addFindings(&st, n.Findings())
 	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
@@ -74,6 +77,15 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		complete(&st)
 	}
 	return st, ctx.Err()
+}
+
+// addFindings adds the findings to a status, and what follows from them for its node.
+func addFindings(st *kv.Status, found health.Findings) {
+	st.Findings = slices.Clone(found)
+	st.Storage.Slow = found.Has(st.Node, health.DiskSlow) || found.Has(st.Node, health.DiskHung)
+	if cause := found.WhyUnready(st.Node); cause != "" {
+		st.Waiting = "the end of a fault: " + cause
+	}
 }
 
 func (n *Node) certificates() (list []kv.Certificate) {

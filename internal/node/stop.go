@@ -168,7 +168,7 @@ func (n *Node) close() error {
 	if n.engine != nil {
 		errs = append(errs, n.engine.Close())
 	}
-	return errors.Join(append(errs, n.slowDisk.close(), n.dir.Close())...)
+	return errors.Join(append(errs, n.disks.close(), n.dir.Close())...)
 }
 
 // AskToStop returns nil if the node may stop now (placement.Safety.MayStop), or else the reason.

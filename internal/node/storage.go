@@ -14,11 +14,11 @@ import (
 
 // stores are the log and the engine of a node.
 type stores struct {
-	engine   engine.Engine
-	raftlog  *raftlog.Log
-	writer   *raftlog.Writer
-	slowDisk slowDisk
-	opened   opened
+	engine  engine.Engine
+	raftlog *raftlog.Log
+	writer  *raftlog.Writer
+	disks   disks
+	opened  opened
 }
 
 // opened has the durations of opening the log and the engine. The node then applies the
@@ -37,7 +37,7 @@ func (r *resources) openStorage() error {
 	r.opened.log = time.Since(begun)
 	begun = time.Now()
 	opts := engine.Options{
-		FS:     r.slowDisk.watchEngine(r.dir.FS, r.log),
+		FS:     r.disks.watchEngine(r.dir.FS),
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
 		Pressure: r.threads.pressure,
 		OnWork:   r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,

@@ -76,6 +76,10 @@ func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 	if !st.Ready {
 		st.Waiting = "a leader of the tenant's shard"
 	}
+	addFindings(&st, slices.DeleteFunc(slices.Clone(n.Findings()), func(f kv.Finding) bool {
+		return f.Shard != nil && *f.Shard != t.tenant
+	}))
+	st.Ready = st.Waiting == ""
 	return st, ctx.Err()
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -35,6 +36,8 @@ type thread struct {
 	batch []wire.Message
 	// pressure is the worker's pace.Pressure, for other goroutines.
 	pressure atomic.Uint32
+	// passAt is the wire.Instant at which the last pass began, 0 before the first.
+	passAt atomic.Int64
 
 	// spare has waiters whose caller got the reply, to use them again.
 	spare sync.Pool
@@ -85,6 +88,7 @@ func (t *thread) run() {
 		t.prefetcher.fetch(t.node.engine, func(u *mvcc.PrefetchSet) { t.addPrefetch(events, u) })
 		now := t.node.cfg.hooks.clock()
 		t.clock.set(now)
+		t.passAt.Store(int64(now))
 		t.stopwatch.BeginPass(now, time.Duration(now-woken))
 		t.updateBackpressure()
 		for i := range events {
@@ -319,6 +323,33 @@ func (t *thread) refuse(id uint64, w *waiter) {
 	delete(t.waiting, id)
 	t.mu.Unlock()
 	w.slot.release(&worker.Reply{}, kv.ErrStopped)
+}
+
+// sincePass returns the time since the last pass began. Ticks cause passes all the time.
+func (t *thread) sincePass() time.Duration {
+	at := wire.Instant(t.passAt.Load())
+	if at == 0 {
+		return 0
+	}
+	return time.Duration(t.node.cfg.hooks.clock() - at)
+}
+
+// isStuck reports whether a worker of the node is found stuck, and this one makes no passes.
+func (t *thread) isStuck() bool {
+	return t.node.Findings().Has(t.node.self.ID, health.WorkerStuck) &&
+		t.sincePass() > health.StallMin
+}
+
+// inspect is call, but also gives up once the thread is stuck.
+func (t *thread) inspect(ctx context.Context, f func(wire.Instant, *worker.Worker)) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watch := time.AfterFunc(health.TickInterval, func() {
+		poll(ctx, health.TickInterval, t.isStuck)
+		cancel()
+	})
+	defer watch.Stop()
+	return !t.isStuck() && t.call(ctx, f)
 }
 
 // call runs f on the thread and waits for it. It reports false if f did not and will not

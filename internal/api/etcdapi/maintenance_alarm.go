@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -44,6 +45,11 @@ func (s *maintenanceServer) Alarm(
 	status, err := s.api.store.Status(ctx)
 	if err != nil {
 		return nil, toEtcdError(err)
+	}
+	// To etcdctl endpoint health, an empty list means healthy. etcd needs its disk to make one.
+	cause := health.Findings(status.Findings).WhyUnready(status.Node)
+	if cause != "" && r.Action == pb.AlarmRequest_GET && len(alarms) == 0 {
+		return nil, toEtcdError(kv.Because(kv.ErrTimeout, "%s", cause))
 	}
 	answer := &pb.AlarmResponse{Header: s.api.header(ctx, status.Revision)}
 	for _, a := range alarms {

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -21,8 +22,8 @@ type checker struct {
 	metrics healthMetrics
 }
 
-// health is the answer of /health.
-type health struct {
+// healthAnswer is the answer of /health.
+type healthAnswer struct {
 	Health string `json:"health"`
 	Reason string `json:"reason"`
 }
@@ -33,7 +34,7 @@ func (c *checker) serveHealth(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	ctx, cancel := context.WithTimeout(r.Context(), c.timeout)
 	defer cancel()
-	answer := health{Health: "true"}
+	answer := healthAnswer{Health: "true"}
 	answer.Reason = c.problem(ctx, query["exclude"], query.Get("serializable") == "true")
 	if answer.Reason != "" {
 		answer.Health = "false"
@@ -65,7 +66,8 @@ func (c *checker) problem(ctx context.Context, excluded []string, serializable b
 	if !serializable && c.maint.Standing().Leader == 0 {
 		return "RAFT NO LEADER"
 	}
-	if !serializable && status.Joining { // other nodes would answer the read in its place
+	isFaulty := health.Findings(status.Findings).WhyUnready(status.Node) != ""
+	if !serializable && (status.Joining || isFaulty) { // the read would not show it
 		return "RANGE ERROR:waiting for " + status.Waiting
 	}
 	if err := c.read(ctx, serializable); err != nil {
@@ -95,6 +97,8 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 			return !s.ID.IsSystem() && !s.Joining
 		})
 		switch {
+		case health.Findings(status.Findings).Has(status.Node, health.WorkerStuck):
+			return fmt.Errorf("%w: a worker is stuck", kv.ErrTimeout) // status lacks its shards
 		case status.Follow != nil && status.Follow.State == kv.Copying:
 			return nil // a restart would only begin the copy again
 		case at >= 0 && len(status.Shards[at].Start) > 0:

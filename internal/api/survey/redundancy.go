@@ -160,7 +160,7 @@ func (c *Redundancy) isFull(shard kv.ShardID, r *kv.ReplicaStatus, floor uint64)
 	node, own := c.Node(r.Node), c.ownStatus(shard, r.Node)
 	return node != nil && node.State == overview.StateReady && own != nil && !own.Joining &&
 		(own.Replica == 0 || own.Replica == r.ID) && !r.Learner && !r.Silent &&
-		max(r.Match, own.Applied) >= floor
+		max(r.Match, own.Applied) >= floor && c.Findings.CountsForQuorum(r.Node, shard)
 }
 
 // ownStatus returns a node's own status of a shard, nil if the node does not answer or has

@@ -15,6 +15,15 @@ type Facts struct {
 	// Wall is the wall clock as the node answers, in Unix nanoseconds.
 	Wall   int64 `json:"wall,omitempty"`
 	Backup Job   `json:"backup,omitzero"`
+	// Disks has LogDisk and EngineDisk.
+	Disks [diskCount]Disk `json:"disks"`
+	// Stuck is the longest time since one of its workers began a pass.
+	Stuck time.Duration `json:"stuck,omitzero"`
+	// Paused is for how long the process has not run lately, if that keeps happening.
+	Paused time.Duration `json:"paused,omitzero"`
+	// Hears has the peers that answer steadily, Links those with which something is wrong.
+	Hears []kv.NodeID `json:"hears,omitzero"`
+	Links []Link      `json:"links,omitzero"`
 }
 
 // Report is what one node knows of another, or of itself.
@@ -25,8 +34,10 @@ type Report struct {
 	Facts *Facts
 	// Missing is true if it should have answered by now.
 	Missing bool
-	// Connected is true if there is a connection to it.
+	// Connected is true if it accepts connections although it is missing.
 	Connected bool
+	// Smooth is true if its answers come, and there was no recent outage.
+	Smooth bool
 }
 
 // Cluster is what one node knows of all.
@@ -49,12 +60,20 @@ func (c *Cluster) reporting(yield func(*Report) bool) {
 	}
 }
 
-// nameOf returns the name of a node for messages.
-func (c *Cluster) nameOf(node kv.NodeID) string {
+// reportOf returns the report of a node, nil if it is no member.
+func (c *Cluster) reportOf(node kv.NodeID) *Report {
 	for i := range c.Reports {
 		if c.Reports[i].Node == node {
-			return c.Reports[i].Name
+			return &c.Reports[i]
 		}
+	}
+	return nil
+}
+
+// nameOf returns the name of a node for messages.
+func (c *Cluster) nameOf(node kv.NodeID) string {
+	if r := c.reportOf(node); r != nil {
+		return r.Name
 	}
 	return kv.NodeName(node, "")
 }

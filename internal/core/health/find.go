@@ -14,6 +14,13 @@ var rules = []struct {
 	{findMissing, []kv.FindingKind{NodeDown, NodeSilent}},
 	{findClocks, []kv.FindingKind{ClockWrong, ClocksDiffer}},
 	{findJobs, []kv.FindingKind{BackupStuck, BackupFailing}},
+	{findRestarting, []kv.FindingKind{NodeRestarting}},
+	{findStarved, []kv.FindingKind{NodeStarved}},
+	{findStuckWorkers, []kv.FindingKind{WorkerStuck}},
+	{findHungDisks, []kv.FindingKind{DiskHung}},
+	{findSlowDisks, []kv.FindingKind{DiskSlow}},
+	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
+	{findSlowLinks, []kv.FindingKind{LinkSlow}},
 }
 
 // Find returns the faults that the reports show.
@@ -21,7 +28,7 @@ func Find(c *Cluster) (found Findings) {
 	for _, rule := range rules {
 		found = append(found, rule.find(c)...)
 	}
-	return found.sorted()
+	return found.withoutSymptoms().sorted()
 }
 
 // Kinds returns all kinds of findings.
@@ -33,7 +40,7 @@ func Kinds() (kinds []kv.FindingKind) {
 }
 
 // Merge joins the findings in the statuses of several nodes. A node that has given its status is
-// not missing, whatever the others last saw.
+// not down, whatever the others last saw.
 func Merge(answers []kv.StatusAnswer) (found Findings) {
 	answered := map[kv.NodeID]bool{}
 	for i := range answers {
@@ -42,6 +49,6 @@ func Merge(answers []kv.StatusAnswer) (found Findings) {
 		}
 	}
 	return slices.DeleteFunc(found, func(f kv.Finding) bool {
-		return IsMissing(f) && answered[f.Node]
-	}).sorted()
+		return f.Kind == NodeDown && answered[f.Node]
+	}).withoutSymptoms().sorted()
 }

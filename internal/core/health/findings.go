@@ -23,14 +23,27 @@ func (fs Findings) Has(node kv.NodeID, kind kv.FindingKind) bool {
 // CountsForQuorum reports whether a shard can rely on its replica on a node.
 func (fs Findings) CountsForQuorum(node kv.NodeID, shard kv.ShardID) bool {
 	return !fs.any(node, func(f kv.Finding) bool {
-		return f.Severity == kv.SeverityFailed && (f.Shard == nil || *f.Shard == shard)
+		return f.Severity == kv.SeverityFailed && f.Peer == 0 &&
+			(f.Shard == nil || *f.Shard == shard)
 	})
+}
+
+// Linked returns the nodes without one end of each link between them that has failed. The rest
+// need no relay.
+func (fs Findings) Linked(nodes []kv.NodeID) []kv.NodeID {
+	for _, f := range fs {
+		at := slices.Index(nodes, f.Peer)
+		if f.Severity == kv.SeverityFailed && at >= 0 && slices.Contains(nodes, f.Node) {
+			nodes = slices.Concat(nodes[:at], nodes[at+1:])
+		}
+	}
+	return nodes
 }
 
 // MayLead reports whether a node should be given leaderships and replicas.
 func (fs Findings) MayLead(node kv.NodeID) bool {
 	return !fs.any(node, func(f kv.Finding) bool {
-		return f.Severity != kv.SeverityWarning && f.Shard == nil
+		return f.Severity != kv.SeverityWarning && f.Peer == 0 && f.Shard == nil
 	})
 }
 

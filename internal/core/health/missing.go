@@ -1,6 +1,10 @@
 package health
 
-import "github.com/miruvor/miruvor/internal/kv"
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
 
 // The findings of a node that does not report.
 const (
@@ -12,19 +16,57 @@ const (
 func IsMissing(f kv.Finding) bool { return f.Kind == NodeDown || f.Kind == NodeSilent }
 
 func findMissing(c *Cluster) (found Findings) {
+	var silent []kv.NodeID
 	for _, r := range c.Reports {
-		if !r.Missing {
-			continue
+		switch {
+		case !c.isLost(&r):
+		case r.Connected:
+			silent = append(silent, r.Node)
+		default:
+			found = append(found, kv.Finding{
+				Kind: NodeDown, Node: r.Node, Severity: kv.SeverityFailed,
+				Cause:  r.Name + " is down, frozen, or cut off from " + c.nameOf(c.Self),
+				Remedy: "Start it. If it runs, look at its log, and at the network.",
+			})
 		}
-		f := kv.Finding{
-			Kind: NodeDown, Node: r.Node, Severity: kv.SeverityFailed,
-			Cause:  r.Name + " is down, frozen, or cut off from " + c.nameOf(c.Self),
-			Remedy: "Start it. If it runs, look at its log, and at the network between the nodes.",
-		}
-		if r.Connected {
-			f.Kind, f.Cause = NodeSilent, r.Name+" accepts connections, but does not answer"
-		}
-		found = append(found, f)
+	}
+	if len(silent) > 0 && c.isCutOff() {
+		silent = []kv.NodeID{c.Self} // more likely than a fault of all others
+	} else if len(c.Reports) > 2 && len(c.heardBy(c.Self)) == 0 {
+		silent = nil // in a few rounds this node has a witness, or is cut off
+	}
+	for _, node := range silent {
+		found = append(found, kv.Finding{
+			Kind: NodeSilent, Node: node, Severity: kv.SeverityFailed,
+			Cause: c.nameOf(node) + " is connected, but exchanges no messages: its network " +
+				"loses long packets or works one way only, or it hangs",
+			Remedy: "Look at its MTU, its firewall and its log.",
+		})
 	}
 	return found
+}
+
+// isLost reports whether a node answers neither this one nor those that do.
+func (c *Cluster) isLost(r *Report) bool { return r.Missing && !c.isHeard(r.Node) }
+
+// isCutOff reports whether this node has several peers, and trouble with all of them.
+func (c *Cluster) isCutOff() bool {
+	return len(c.Reports) > 2 && !slices.ContainsFunc(c.Reports, func(r Report) bool {
+		return r.Node != c.Self && r.Smooth
+	})
+}
+
+// heardBy returns the peers that answer a node steadily.
+func (c *Cluster) heardBy(node kv.NodeID) []kv.NodeID {
+	if r := c.reportOf(node); r != nil && r.Facts != nil {
+		return r.Facts.Hears
+	}
+	return nil
+}
+
+// isHeard reports whether a node steadily answers this one, or one that does.
+func (c *Cluster) isHeard(node kv.NodeID) bool {
+	return slices.ContainsFunc(c.heardBy(c.Self), func(peer kv.NodeID) bool {
+		return peer == node || slices.Contains(c.heardBy(peer), node)
+	})
 }

@@ -9,29 +9,33 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Interval is the time between two rounds of a Monitor.
-const Interval = time.Second
-
-// missingRounds is the number of rounds without an answer after which a report is missing.
-const missingRounds = 5
+const (
+	// Interval is the time between two rounds of a Monitor, TickInterval between two ticks.
+	Interval     = time.Second
+	TickInterval = Interval / 10
+	// longProbeBytes is more than a jumbo frame.
+	longProbeBytes = 10 << 10
+)
 
 // Monitor keeps one node's facts, and the reports of the others. Calls must not overlap.
 type Monitor struct {
-	self  kv.NodeID
-	facts Facts
-	links map[kv.NodeID]*link
-}
-
-type link struct {
-	facts   *Facts
-	unheard int
+	self    kv.NodeID
+	facts   Facts
+	roundAt wire.Instant
+	pauses  pauseMeter
+	disks   [diskCount]diskMeter
+	links   map[kv.NodeID]*linkMeter
 }
 
 // Member is a node of the cluster, as the transport sees it.
 type Member struct {
-	Node      kv.NodeID
-	Name      string
-	Connected bool
+	Node kv.NodeID
+	Name string
+	// Connected is true if there is a connection to it, Relayed if that is a detour.
+	Connected, Relayed bool
+	// Connects counts the connections, Sent and Lost the packets of the current one.
+	Connects   uint64
+	Sent, Lost int64
 	// Old is true if it runs a release that must not be probed.
 	Old bool
 }
@@ -40,6 +44,9 @@ type Member struct {
 type Measured struct {
 	// Members includes the node itself.
 	Members []Member
+	Disks   [diskCount]Writes
+	// Stuck is the longest time since one of the workers began a pass.
+	Stuck time.Duration
 	// Election is the election timeout in effect.
 	Election time.Duration
 }
@@ -48,11 +55,30 @@ type Measured struct {
 type Probe struct {
 	To     kv.NodeID
 	SentAt wire.Instant
+	// Long is true if it also tests whether long packets pass.
+	Long bool
+}
+
+// Padding returns the bytes to send with the probe.
+func (p Probe) Padding() []byte {
+	if !p.Long {
+		return nil
+	}
+	return make([]byte, longProbeBytes)
 }
 
 // NewMonitor returns the monitor of a process that starts.
 func NewMonitor(now wire.Instant, self kv.NodeID) *Monitor {
-	return &Monitor{self: self, facts: Facts{Started: now}, links: map[kv.NodeID]*link{}}
+	return &Monitor{
+		self: self, facts: Facts{Started: now}, roundAt: now,
+		pauses: pauseMeter{tickedAt: now, resumedAt: now},
+	}
+}
+
+// Tick tells that the process runs. It reports whether a round is due.
+func (m *Monitor) Tick(now wire.Instant) bool {
+	m.pauses.tick(now)
+	return time.Duration(now-m.roundAt) >= Interval
 }
 
 // Facts returns the facts of the last round.
@@ -60,27 +86,49 @@ func (m *Monitor) Facts() Facts { return m.facts }
 
 // Round updates the facts, and returns the probes to send.
 func (m *Monitor) Round(now wire.Instant, in *Measured) (probes []Probe) {
-	links := map[kv.NodeID]*link{}
+	m.roundAt = now
+	m.facts = Facts{
+		Started: m.facts.Started, Paused: m.pauses.round(), Stuck: m.pauses.limit(in.Stuck),
+	}
+	for i := range m.disks {
+		m.facts.Disks[i] = m.disks[i].round(in.Disks[i], &m.pauses)
+	}
+	known := m.links
+	m.links = map[kv.NodeID]*linkMeter{}
 	for _, to := range in.Members {
 		if to.Node == m.self {
 			continue
 		}
-		l := cmp.Or(m.links[to.Node], &link{})
-		links[to.Node] = l
-		if l.unheard++; to.Connected && to.Old {
-			*l = link{}
-		} else if to.Connected {
-			probes = append(probes, Probe{To: to.Node, SentAt: now})
+		l := known[to.Node]
+		if l == nil {
+			l = &linkMeter{}
 		}
+		m.links[to.Node] = l
+		p := Probe{To: to.Node, SentAt: now, Long: l.round(to)}
+		if to.Connected && to.Old {
+			l.answered(now, p, nil) // its connection is all that it can show
+		} else if to.Connected {
+			probes = append(probes, p)
+		}
+		m.addLink(now, to.Node, l)
 	}
-	m.links = links
 	return probes
+}
+
+func (m *Monitor) addLink(now wire.Instant, to kv.NodeID, l *linkMeter) {
+	if l.steady >= steadyRounds {
+		m.facts.Hears = append(m.facts.Hears, to)
+	}
+	link := Link{To: to, Fault: l.fault(), Slow: l.slow, Restarts: l.restarts.goesOn(now)}
+	if link != (Link{To: to}) {
+		m.facts.Links = append(m.facts.Links, link)
+	}
 }
 
 // Answered takes the answer to a probe. facts is nil if the node's release reports none.
 func (m *Monitor) Answered(now wire.Instant, p Probe, facts *Facts) {
 	if l := m.links[p.To]; l != nil {
-		*l = link{facts: facts}
+		l.answered(now, p, facts)
 	}
 }
 
@@ -88,11 +136,13 @@ func (m *Monitor) Answered(now wire.Instant, p Probe, facts *Facts) {
 func (m *Monitor) Cluster(in *Measured, own Facts) *Cluster {
 	c := &Cluster{Self: m.self, Election: in.Election}
 	for _, node := range in.Members {
-		r := Report{Node: node.Node, Name: node.Name, Connected: node.Connected}
+		r := Report{Node: node.Node, Name: node.Name}
 		if l := m.links[node.Node]; l == nil {
 			r.Facts = &own
-		} else if r.Missing = l.unheard > missingRounds; !r.Missing {
-			r.Facts = l.facts
+		} else if l.isMissing() {
+			r.Missing, r.Connected = true, l.ignored > outageRounds
+		} else {
+			r.Facts, r.Smooth = l.facts, l.works && l.outages.repeats(1) == 0
 		}
 		c.Reports = append(c.Reports, r)
 	}

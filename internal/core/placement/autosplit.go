@@ -103,7 +103,7 @@ func (r *Reports) isAtRest(m *Map) bool {
 // isWell reports whether a shard is settled on nodes that answer, and whose disks are not slow.
 func (r *Reports) isWell(s *Shard) bool {
 	return r.isSettled(s) && !slices.ContainsFunc(s.Nodes, func(id kv.NodeID) bool {
-		return r.answered[id] == nil || r.answered[id].Storage.Slow
+		return !r.isFit(id)
 	})
 }
 

@@ -102,7 +102,7 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	st, doubt, sharing := c.reports.answered[id], 0, 0
 	switch {
-	case st == nil && id != c.joining:
+	case !c.reports.isFit(id) && id != c.joining:
 		doubt = 2
 	case st != nil && c.reports.fill(id, c.comingBytes[id]+size) > fillMax:
 		doubt = 1
@@ -171,7 +171,7 @@ func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
 // other nodes all get a vote, and most of them run.
 func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
 	answers := func(id kv.NodeID) bool {
-		return c.reports.reached[id] && !slices.Contains(c.reports.hanging, id)
+		return c.reports.works(id, s.ID) && !slices.Contains(c.reports.hanging, id)
 	}
 	down, st := slices.DeleteFunc(slices.Clone(s.Nodes), answers), c.reports.leaders[s.ID]
 	for _, other := range down {

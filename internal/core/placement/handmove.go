@@ -103,6 +103,8 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 		return kv.Because(kv.ErrNotReady, "%s does not answer, it gets no copies", name)
 	case st.Storage.Slow:
 		return kv.Because(kv.ErrNotReady, "the disk of %s is slow, it gets no copies", name)
+	case !r.isFit(mv.To):
+		return kv.Because(kv.ErrNotReady, "%s has a fault, it gets no copies: see the status", name)
 	case !r.hasRoom(mv.To, m, s):
 		return kv.Because(kv.ErrNoSpace, "%s has no room for a copy of shard %d", name, shard)
 	case r.leaders[s.ID] == nil:

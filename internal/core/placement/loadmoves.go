@@ -211,7 +211,7 @@ func (l *loadMoves) isTooFar(s *Shard, from, to kv.NodeID, growth map[kv.NodeID]
 
 // couldGo reports whether zones and disks would let a replica move, now or later.
 func (l *loadMoves) couldGo(s *Shard, from, to kv.NodeID, growth map[kv.NodeID]float64) bool {
-	return l.reports.answered[to] != nil && l.keepsZones(s, from, to) &&
+	return l.reports.isFit(to) && l.keepsZones(s, from, to) &&
 		l.Node(to).State == NodeMember &&
 		l.reports.fill(to, l.reports.sizeOf(s)+int64(growth[to])) <= fillMax
 }

@@ -204,8 +204,7 @@ func (p *plan) count() {
 		}
 	})
 	for _, n := range p.Nodes {
-		st := p.reports.answered[n.ID]
-		if n.State == NodeMember && st != nil && !st.Storage.Slow &&
+		if n.State == NodeMember && p.reports.isFit(n.ID) &&
 			p.incoming[n.ID] < p.limit {
 			p.targets = append(p.targets, n.ID)
 		}

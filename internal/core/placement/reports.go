@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -15,6 +16,8 @@ type Reports struct {
 	reached  map[kv.NodeID]bool
 	// hanging has the nodes that are connected, and have not answered in time.
 	hanging []kv.NodeID
+	// found has the findings of all that answered.
+	found health.Findings
 	// declared has the nodes that a recovery has taken as lost. Only nodes on which shards were
 	// recovered tell that.
 	declared map[kv.NodeID]bool
@@ -35,6 +38,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
 		traffic: map[kv.ShardID]kv.Traffic{}, holders: map[kv.ShardID][]kv.NodeID{},
+		found: health.Merge(answers),
 	}
 	var nodes []kv.NodeStatus
 	for i := range answers {
@@ -93,9 +97,21 @@ func (r *Reports) avoidsLeading(node kv.NodeID) bool {
 	return st != nil && st.AvoidsLeading
 }
 
-// takesLeaders reports whether a node is known not to avoid leading.
+// takesLeaders reports whether a node is fit, and does not avoid leading.
 func (r *Reports) takesLeaders(node kv.NodeID) bool {
-	return r.answered[node] != nil && !r.avoidsLeading(node)
+	return r.isFit(node) && !r.avoidsLeading(node)
+}
+
+// isFit reports whether a node has answered, and may be given more work. Earlier releases have no
+// findings, but tell of a slow disk.
+func (r *Reports) isFit(node kv.NodeID) bool {
+	st := r.answered[node]
+	return st != nil && !st.Storage.Slow && r.found.MayLead(node)
+}
+
+// works reports whether a node runs, and no finding speaks against its replica of a shard.
+func (r *Reports) works(node kv.NodeID, shard kv.ShardID) bool {
+	return r.reached[node] && r.found.CountsForQuorum(node, shard)
 }
 
 // isSettled reports whether a shard has its replicas on the nodes of the map, and all
@@ -106,7 +122,7 @@ func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s, 0) }
 func (r *Reports) isSettledBut(s *Shard, node kv.NodeID) bool {
 	isSilent := func(rep kv.ReplicaStatus) bool {
 		// A new leader takes a while to find a replica silent.
-		return (rep.Silent || !r.reached[rep.Node]) && rep.Node != node
+		return (rep.Silent || !r.works(rep.Node, s.ID)) && rep.Node != node
 	}
 	return r.isPlaced(s) && !slices.ContainsFunc(r.leaders[s.ID].Replicas, isSilent)
 }

@@ -21,7 +21,7 @@ type Safety struct {
 type shardSafety struct {
 	*Shard
 	// holders are the nodes with a replica that votes or is about to, voters those that do, and
-	// sound the voters that answer and have the data. All are empty without a leader.
+	// sound the voters that work and have the data. All are empty without a leader.
 	holders, voters, sound []kv.NodeID
 	// doubt is why the shard may depend on other nodes than these, "" if it does not.
 	doubt string
@@ -58,7 +58,7 @@ func (f *Safety) assess(shard *Shard, own map[kv.NodeID]*kv.ShardStatus, taking 
 		s.voters = append(s.voters, rep.Node)
 		st := own[rep.Node]
 		lacksData := st == nil || st.Joining || taking && !bytes.Equal(st.End, led.End)
-		if !rep.Silent && r.reached[rep.Node] && (r.answered[rep.Node] == nil || !lacksData) {
+		if !rep.Silent && r.works(rep.Node, s.ID) && (r.answered[rep.Node] == nil || !lacksData) {
 			s.sound = append(s.sound, rep.Node)
 		}
 	}
@@ -92,7 +92,9 @@ func (s *shardSafety) spare() int { return len(s.sound) - (len(s.voters)/2 + 1) 
 func (f *Safety) Survives() int {
 	least := math.MaxInt
 	for i := range f.shards {
-		least = min(least, f.shards[i].spare())
+		s := f.shards[i]
+		s.sound = f.reports.found.Linked(s.sound) // the relay may be the one that fails
+		least = min(least, s.spare())
 	}
 	return max(least, 0)
 }

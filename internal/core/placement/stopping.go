@@ -27,9 +27,12 @@ func (f *Safety) needsRunning(s *shardSafety, node kv.NodeID) bool {
 	if len(voters) == 0 { // the leader may be the node that has just failed
 		voters = s.Nodes
 		sound = slices.DeleteFunc(slices.Clone(voters), func(id kv.NodeID) bool {
-			return f.reports.answered[id] == nil || f.reports.answered[id].Joining
+			st := f.reports.answered[id]
+			return st == nil || st.Joining || !f.reports.works(id, s.ID)
 		})
 	}
+	isNode := func(id kv.NodeID) bool { return id == node }
+	sound = f.reports.found.Linked(slices.DeleteFunc(slices.Clone(sound), isNode))
 	running, staying := 0, 0
 	for _, id := range voters {
 		if f.reports.reached[id] {
@@ -37,7 +40,7 @@ func (f *Safety) needsRunning(s *shardSafety, node kv.NodeID) bool {
 		}
 		st := f.reports.answered[id]
 		// Of two nodes that are stopping, the one with the higher ID goes first.
-		if id != node && st != nil && slices.Contains(sound, id) && (!st.Stopping || id < node) {
+		if st != nil && slices.Contains(sound, id) && (!st.Stopping || id < node) {
 			staying++
 		}
 	}

@@ -171,7 +171,7 @@ func (m *Map) AddTenant(
 		leads[other.Nodes[0]]++
 	}
 	for _, id := range s.Nodes {
-		if st := r.answered[id]; st == nil || st.AvoidsLeading {
+		if !r.takesLeaders(id) {
 			leads[id] = math.MaxInt
 		}
 	}

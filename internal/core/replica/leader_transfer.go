@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -108,16 +109,38 @@ func (m *Members) successor(
 		if rep.ID == m.id || rep.Learner || !among(rep) || !m.caughtUp(now, rep.ID) {
 			continue
 		}
-		if !ok || m.leadsNoWorse(rep.ID, best.ID) {
+		if !ok || m.leadsNoWorse(rep, best) {
 			best, ok = rep, true
 		}
 	}
 	return best, ok
 }
 
-// leadsNoWorse compares two successors. The better one has counted its keys, else it has the
-// longer log, else it is nearer. One with a shorter log may have a disk that hangs.
-func (m *Members) leadsNoWorse(a, b kv.ReplicaID) bool {
+// SetUnfit sets the nodes that should not lead. The slice must not change afterwards.
+func (m *Members) SetUnfit(nodes []kv.NodeID) { m.unfit = nodes }
+
+func (m *Members) isFit(rep placement.Replica) bool { return !slices.Contains(m.unfit, rep.Node) }
+
+// reliefsMax bounds the transfers that an unfit leader tries in a term. Writes wait during each.
+const reliefsMax = 3
+
+// relief returns the successor of this leader, if it is unfit and another voter is fit.
+func (m *Members) relief(now wire.Instant) (to placement.Replica, ok bool) {
+	if !slices.Contains(m.unfit, m.cfg.Node) || m.transfers >= reliefsMax ||
+		m.TransferInProgress() {
+		return to, false
+	}
+	to, ok = m.successor(now, m.stays)
+	return to, ok && m.isFit(to)
+}
+
+// leadsNoWorse compares two successors. The better one is fit, else it has counted its keys, else
+// it has the longer log, else it is nearer. One with a shorter log may have a disk that hangs.
+func (m *Members) leadsNoWorse(one, other placement.Replica) bool {
+	if m.isFit(one) != m.isFit(other) {
+		return m.isFit(one)
+	}
+	a, b := one.ID, other.ID
 	if m.backlogs[a].Counting != m.backlogs[b].Counting {
 		return m.backlogs[b].Counting
 	}
@@ -158,6 +181,13 @@ func (m *Members) leaveIfStalled(now wire.Instant) bool {
 // back. Each further failure of a leader would cost all clients an election.
 const steadyAfter = wire.Instant(20 * time.Second)
 
+// From its third failure as the leader on, that time doubles each time, up to doublingsMax times.
+// After forgivenAfter without any failure, the count starts again.
+const (
+	doublingsMax  = 4
+	forgivenAfter = 2 * steadyAfter << doublingsMax
+)
+
 // steadiness reports whether the preferred node of a shard keeps failing.
 type steadiness struct {
 	node kv.NodeID
@@ -170,6 +200,8 @@ type steadiness struct {
 	missedAt wire.Instant
 	// again means that its last failure came soon after another.
 	again bool
+	// falls counts its failures as the leader.
+	falls int
 }
 
 // watchPreferred notes whether the preferred node fails, as this replica's leader or follower.
@@ -187,6 +219,7 @@ func (m *Members) watchPreferred(now wire.Instant) {
 	case !ok || preferred.ID == m.id || preferred.Learner:
 	case hadLed && !s.led: // also if it has handed over
 		s.note(now, true)
+		s.falls++
 	case !m.role.leader:
 		s.unsaved = lag{}
 		s.note(now, false)
@@ -205,6 +238,9 @@ func (m *Members) watchPreferred(now wire.Instant) {
 func (s *steadiness) note(now wire.Instant, missing bool) {
 	if missing && !s.missing {
 		s.again = s.missedAt != 0 && now-s.missedAt < steadyAfter
+		if now-s.missedAt >= forgivenAfter {
+			s.falls = 0
+		}
 	}
 	if missing || s.missing {
 		s.missedAt = now
@@ -213,5 +249,9 @@ func (s *steadiness) note(now wire.Instant, missing bool) {
 }
 
 func (s *steadiness) isSteady(now wire.Instant) bool {
-	return !s.missing && (!s.again || now-s.missedAt >= steadyAfter)
+	var wait wire.Instant
+	if doublings := max(s.falls-2, 0); s.again || doublings > 0 {
+		wait = steadyAfter << min(doublings, doublingsMax)
+	}
+	return !s.missing && now-s.missedAt >= wait
 }

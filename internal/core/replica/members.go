@@ -38,6 +38,8 @@ type Members struct {
 	now        wire.Instant
 	catchUp    catchUp
 	steadiness steadiness
+	// unfit has the nodes that should not lead, by the findings of package health.
+	unfit []kv.NodeID
 }
 
 // leadingTerm is the state of Members that begins anew with each term as the leader.
@@ -159,7 +161,10 @@ func (m *Members) isSettled() bool {
 		return false
 	}
 	to, ok := d.On(d.Preferred)
-	if ok && d.Preferred != m.cfg.Node && m.transfers == 0 && m.responsive(m.now, to.ID) {
+	if ok && to.ID != m.id && m.isFit(to) && m.transfers == 0 && m.responsive(m.now, to.ID) {
+		return false
+	}
+	if _, ok := m.relief(m.now); ok {
 		return false
 	}
 	return !slices.ContainsFunc(d.Replicas, func(rep placement.Replica) bool {
@@ -237,15 +242,20 @@ func (m *Members) match(id kv.ReplicaID) uint64 {
 
 // transferToPreferred transfers the leadership to the preferred node, at most once a
 // term. It waits a while after an election, and until that node is steady, unless other shards
-// wait for their turns.
+// wait for their turns. A leader that is unfit transfers it to any node that is fit.
 func (m *Members) transferToPreferred(now wire.Instant) {
+	if to, ok := m.relief(now); ok {
+		m.transferIfReady(now, to)
+		return
+	}
 	desc := &m.state.desc
 	early := m.isNewLeader() || !m.steadiness.isSteady(now)
 	if desc.Preferred == m.cfg.Node || m.transfers > 0 || early && !m.role.crowded {
+		m.wantsTransfer = m.wantsTransfer && desc.Preferred != m.cfg.Node // it is fit again
 		return
 	}
 	to, ok := desc.On(desc.Preferred)
-	if !ok || to.Learner || m.snapshots.isCopying() {
+	if !ok || to.Learner || !m.isFit(to) || m.snapshots.isCopying() {
 		m.wantsTransfer = false
 		return
 	}
@@ -275,7 +285,9 @@ func (m *Members) WantsTransfer() bool { return m.role.serving && m.wantsTransfe
 func (m *Members) TransferToPreferred() {
 	m.wantsTransfer = false
 	to, ok := m.state.desc.On(m.state.desc.Preferred)
-	if ok && (m.transfers == 0 || m.requested.to == to.Node) {
+	if other, relieves := m.relief(m.now); relieves && m.requested.to == 0 {
+		m.transfer(other)
+	} else if ok && to.ID != m.id && (m.transfers == 0 || m.requested.to == to.Node) {
 		m.transfer(to)
 	}
 }

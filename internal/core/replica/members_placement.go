@@ -193,7 +193,7 @@ func (m *Members) leave(now wire.Instant) {
 	// to catch up.
 	chosen, ok := m.state.desc.On(m.state.desc.Preferred)
 	if m.leavingTicks++; ok && m.stays(chosen) && m.caughtUp(now, chosen.ID) {
-		if m.leadsNoWorse(chosen.ID, to.ID) {
+		if m.leadsNoWorse(chosen, to) {
 			to = chosen
 		} else if m.leavingTicks < m.electionTicks() {
 			return

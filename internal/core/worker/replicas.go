@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -41,6 +42,8 @@ type Replicas struct {
 	// support follows from levels and the map.
 	levels  placement.Levels
 	support feature.Support
+	// unfit has the nodes that should not lead.
+	unfit []kv.NodeID
 
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
@@ -60,6 +63,7 @@ func (rs *Replicas) add(r *replica.Replica) {
 		r.Members().SetPeer(node, inc)
 	}
 	r.SetSupport(rs.support)
+	r.Members().SetUnfit(rs.unfit)
 	r.ClusterMap().SetLevels(&rs.levels)
 	rs.place(r)
 	rs.moves.add(r)
@@ -114,6 +118,18 @@ func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
 			rs.wake(r)
 		}
 		rs.moves.enqueue(r)
+	}
+}
+
+// SetFindings tells the replicas which nodes should not lead.
+func (rs *Replicas) SetFindings(found health.Findings) {
+	unfit := slices.DeleteFunc(slices.Clone(rs.members()), found.MayLead)
+	if !slices.Equal(unfit, rs.unfit) {
+		rs.unfit = unfit
+		rs.tellAll(func(r *replica.Replica) {
+			r.Members().SetUnfit(unfit)
+			r.Idling().Reconsider()
+		})
 	}
 }
 

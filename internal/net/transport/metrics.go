@@ -106,3 +106,19 @@ func (t *Transport) Via(to kv.NodeID) kv.NodeID {
 	}
 	return 0
 }
+
+// Packets returns how many packets the connection to a node has sent, and lost. Both are 0 if that
+// is unknown.
+func (t *Transport) Packets(to kv.NodeID) (sent, lost int64) {
+	p := t.peer(to)
+	if p == nil {
+		return 0, 0
+	}
+	p.mu.Lock()
+	out := p.out
+	p.mu.Unlock()
+	if out == nil {
+		return 0, 0
+	}
+	return countPackets(out.socket)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
 // Of a file system, a twentieth is kept free, up to 256 MiB. On a small one it is
@@ -120,34 +121,16 @@ func (d *Dir) CheckPresent() error {
 // fileSynced is a file that both the log and the storage engine have, and never delete.
 const fileSynced = "SYNCED"
 
-// CheckWritable returns an error if the disk takes no writes any more. Linux makes a file
-// system read-only after an error, and a volume can go away; a node that is not asked to
-// write would not notice, and go on as ready. The check writes nothing. It looks at the log
-// and the engine, which may have volumes of their own.
-func (d *Dir) CheckWritable() error {
+// CheckWritable makes a small write to LogDir or EngineDir, which may have volumes of their own,
+// and syncs it if durable is set. A node that is not asked to write would not notice that its disk
+// hangs, or has become read-only. It returns only errors that mean a failed disk.
+func (d *Dir) CheckWritable(part string, durable bool) error {
 	if d.volatile {
 		return nil // there is no directory
 	}
-	for _, part := range []string{LogDir, EngineDir} {
-		if err := d.openForWriting(d.FS.PathJoin(d.Join(part), fileSynced)); err != nil {
-			return fmt.Errorf("data: %w", err)
-		}
+	err := watermark.Touch(d.FS, d.FS.PathJoin(d.Join(part), fileSynced), durable)
+	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
+		return fmt.Errorf("data: %w", err)
 	}
-	return nil
-}
-
-// openForWriting opens an existing file, and returns only errors that mean a failed disk.
-func (d *Dir) openForWriting(path string) error {
-	_, err := d.FS.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // opening it would make one
-	}
-	f, err := d.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
-	switch {
-	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
-		return err
-	case err != nil:
-		return nil // such as too many open files
-	}
-	return f.Close()
+	return nil // also with too many open files
 }

@@ -247,7 +247,9 @@ func (t *View) diagnoseNodes() {
 		case StateJoining:
 			t.report("%s is joining, so stop no other node: it waits for %s", n.Name, n.Reason)
 		default:
-			t.report("%s waits for %s", n.Name, n.Reason)
+			if t.Findings.WhyUnready(n.ID) == "" {
+				t.report("%s waits for %s", n.Name, n.Reason)
+			}
 		}
 	}
 }
@@ -344,6 +346,11 @@ func (t *View) diagnoseFaultTolerance() {
 	for i := range t.Shards {
 		s := &t.Shards[i]
 		voters, responsive := s.voters()
+		for _, r := range s.Replicas {
+			if !r.Learner && !r.Silent && !t.Findings.CountsForQuorum(r.Node, s.ID) {
+				responsive--
+			}
+		}
 		if t.isLed(s) && len(s.Replicas) > 2 && s.hasMajority() && responsive-1 < voters/2+1 &&
 			responsive < len(s.Replicas) {
 			atRisk = append(atRisk, s.ID)
@@ -370,7 +377,7 @@ func (t *View) shardsWithoutSpace(n *Node) (shards []kv.ShardID) {
 func (t *View) diagnoseDisks() {
 	for _, n := range t.Nodes {
 		s := n.Storage
-		if s != nil && s.Slow {
+		if s != nil && s.Slow && t.Findings.MayLead(n.ID) { // an earlier release
 			t.report("the disk of %s is slow, and writes wait for it: look for other programs "+
 				"that use it, or for a failing disk", n.Name)
 		}

@@ -19,7 +19,19 @@ func (w *Writer) TakeSyncs() (mean, longest time.Duration) {
 	if busy := w.Busy(); busy > s.longest {
 		s.add(busy)
 	}
-	return s.total / time.Duration(max(s.count, 1)), s.longest
+	return s.mean(), s.longest
+}
+
+// smallBytesMax bounds the writes whose time is the disk's latency, and not its throughput.
+const smallBytesMax = 256 << 10
+
+// TakeSmallSyncs is TakeSyncs for the small writes that have ended. It counts apart.
+func (w *Writer) TakeSmallSyncs() (mean, longest time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.smallSyncs
+	w.smallSyncs = syncTimes{}
+	return s.mean(), s.longest
 }
 
 type syncTimes struct {
@@ -27,16 +39,20 @@ type syncTimes struct {
 	total, longest time.Duration
 }
 
+func (s *syncTimes) mean() time.Duration { return s.total / time.Duration(max(s.count, 1)) }
+
 func (s *syncTimes) add(took time.Duration) {
 	*s = syncTimes{s.count + 1, s.total + took, max(s.longest, took)}
 }
 
 // endSync stops the stopwatch, and counts its time if there were entries to sync.
-func (w *Writer) endSync(hadEntries bool) {
+func (w *Writer) endSync(entryBytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if hadEntries {
-		w.syncs.add(w.disk.elapsed())
+	if took := w.disk.elapsed(); entryBytes > 0 {
+		if w.syncs.add(took); entryBytes <= smallBytesMax {
+			w.smallSyncs.add(took)
+		}
 	}
 	w.disk.stop()
 }

@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -52,15 +51,16 @@ type Writer struct {
 	// waitingMax is waitingBytesMax, except in tests.
 	waitingMax int64
 
-	mu       sync.Mutex
-	notEmpty sync.Cond
-	notFull  sync.Cond
-	queue    []Job
-	waiting  int64 // bytes queued or being saved
-	syncs    syncTimes
-	closed   bool
-	failed   bool
-	stopped  sync.WaitGroup
+	mu         sync.Mutex
+	notEmpty   sync.Cond
+	notFull    sync.Cond
+	queue      []Job
+	waiting    int64 // bytes queued or being saved
+	syncs      syncTimes
+	smallSyncs syncTimes
+	closed     bool
+	failed     bool
+	stopped    sync.WaitGroup
 }
 
 // NewWriter starts a writer of l. From then on nobody else may append to l. After a
@@ -177,7 +177,10 @@ func (w *Writer) save(jobs []Job) error {
 	for i := range jobs {
 		w.records = append(w.records, jobs[i].Records...)
 	}
-	hasEntries := slices.ContainsFunc(w.records, func(r Record) bool { return len(r.Entries) > 0 })
+	var entryBytes int64
+	for i := range w.records {
+		entryBytes += cachedBytes(w.records[i].Entries)
+	}
 	w.disk.start()
 	err := w.log.Append(w.records)
 	clear(w.records)
@@ -185,7 +188,7 @@ func (w *Writer) save(jobs []Job) error {
 	if err == nil {
 		err = w.log.syncData()
 	}
-	w.endSync(hasEntries)
+	w.endSync(entryBytes)
 	if err != nil {
 		return err
 	}

@@ -88,6 +88,22 @@ func decode(data []byte) (Mark, error) {
 	return m, nil
 }
 
+// Touch writes the first bytes of the note at path again, and syncs them if durable is set. They
+// never change, so the note may be in use.
+func Touch(files vfs.FS, path string, durable bool) error {
+	if _, err := files.Stat(path); err != nil {
+		return err // opening it would make one
+	}
+	f, err := files.OpenReadWrite(path, category)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt([]byte(magic), 0); err == nil && durable {
+		err = f.SyncData()
+	}
+	return errors.Join(err, f.Close())
+}
+
 // Note is an open watermark file. It is not safe for concurrent use.
 type Note struct {
 	path string

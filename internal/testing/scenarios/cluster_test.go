@@ -25,6 +25,9 @@ type setting struct {
 	// pebble gives the nodes the engine of real nodes.
 	pebble bool
 	bug    mutant.Mutant
+	// replicas is 3 by default. health gives the nodes monitors.
+	replicas int
+	health   bool
 }
 
 // cluster is a simulated cluster with clients.
@@ -50,7 +53,10 @@ func newCluster(set setting) *cluster {
 		set.nodes = 3
 	}
 	o := sim.Options{
-		Layout:   placement.Layout{Shards: 1 + len(set.splitAt), Replicas: min(3, set.nodes)},
+		Layout: placement.Layout{
+			Shards: 1 + len(set.splitAt), Replicas: max(min(3, set.nodes), set.replicas),
+		},
+		Health:   set.health,
 		ReadMode: set.mode, Mutant: set.bug, Pebble: set.pebble, Timers: set.timers,
 		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
 		Replied: func(n *sim.Node, r *worker.Reply) { st.replied(st.node(n.ID), r) },

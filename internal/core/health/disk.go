@@ -1,0 +1,146 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The findings of disks.
+const (
+	DiskHung kv.FindingKind = "disk_hung"
+	DiskSlow kv.FindingKind = "disk_slow"
+)
+
+const (
+	// ProofInterval is how often a node writes to a disk that is idle.
+	ProofInterval = 2 * Interval
+	// StallMin is the time from which on a single write counts as a stall.
+	StallMin = time.Second
+	// A disk is slow if its latency is slowMin, or oddMin and oddFactor times that of another.
+	slowMin   = 200 * time.Millisecond
+	oddMin    = 50 * time.Millisecond
+	oddFactor = 10
+	// A latency needs samplesMin rounds with a write, among the last sampleRounds.
+	samplesMin, sampleRounds = 4, 14
+)
+
+// The disks of a node, which may be the same.
+const (
+	LogDisk = iota
+	EngineDisk
+	diskCount
+)
+
+var diskNames = [diskCount]string{"log", "storage engine"}
+
+// Writes are the measurements of a disk in one round.
+type Writes struct {
+	// Waiting is the age of the oldest write that is not synced.
+	Waiting time.Duration
+	// Mean and Longest are of the small writes that were synced, 0 if there were none.
+	Mean, Longest time.Duration
+}
+
+// Disk has the facts of a disk.
+type Disk struct {
+	// Waiting is the age of the oldest write that is not synced.
+	Waiting time.Duration `json:"waiting,omitzero"`
+	// Latency is the least that three of four recent syncs took, 0 if there were too few.
+	Latency time.Duration `json:"latency,omitzero"`
+	// Stalls counts the recent syncs that took StallMin.
+	Stalls int `json:"stalls,omitzero"`
+}
+
+// diskMeter makes the facts of a disk.
+type diskMeter struct{ means, longest window[time.Duration] }
+
+func (m *diskMeter) round(w Writes, p *pauseMeter) Disk {
+	if p.explains(w.Longest) {
+		w.Mean, w.Longest = 0, 0
+	}
+	m.means.push(w.Mean)
+	m.longest.push(w.Longest)
+	d := Disk{Waiting: p.limit(w.Waiting), Stalls: m.longest.repeats(StallMin)}
+	samples := slices.DeleteFunc(slices.Clone(m.means[:sampleRounds]),
+		func(mean time.Duration) bool { return mean == 0 })
+	if slices.Sort(samples); len(samples) >= samplesMin {
+		d.Latency = samples[len(samples)/4]
+	}
+	return d
+}
+
+// isPrompt reports whether the disk shows no sign of a slow spell, not even its beginning.
+func (d Disk) isPrompt() bool { return d.Waiting < StallMin && d.Stalls == 0 }
+
+func findHungDisks(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		for i, d := range r.Facts.Disks {
+			if d.Waiting < c.hungAfter() {
+				continue
+			}
+			found = append(found, kv.Finding{
+				Kind: DiskHung, Node: r.Node, Severity: kv.SeverityFailed,
+				Unready: c.anotherWorks(r.Node),
+				Cause: fmt.Sprintf("the disk of %s hangs: its %s has waited %v for a sync",
+					r.Name, diskNames[i], d.Waiting.Round(time.Second)),
+				Remedy: "Stop no other node. Look at the kernel's log and at the volume; if the " +
+					"disk has failed, replace the node.",
+			})
+		}
+	}
+	return found
+}
+
+func findSlowDisks(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		for i, d := range r.Facts.Disks {
+			var how string
+			switch {
+			case d.Waiting >= c.hungAfter():
+				continue
+			case d.Latency >= c.slowLatency(i):
+				how = fmt.Sprintf("a sync of its %s takes %v", diskNames[i],
+					d.Latency.Round(time.Millisecond))
+			case d.Stalls >= repeatsMin:
+				how = fmt.Sprintf("%d recent syncs of its %s took over %v", d.Stalls, diskNames[i],
+					StallMin)
+			default:
+				continue
+			}
+			found = append(found, kv.Finding{
+				Kind: DiskSlow, Node: r.Node, Severity: kv.SeverityDegraded,
+				Cause:  fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
+				Remedy: "Look for other programs that use it, a limit of the volume, or a defect.",
+			})
+		}
+	}
+	return found
+}
+
+// slowLatency returns the latency from which on a disk is slow in this cluster.
+func (c *Cluster) slowLatency(disk int) time.Duration {
+	limit := slowMin
+	for r := range c.reporting {
+		if latency := r.Facts.Disks[disk].Latency; latency > 0 {
+			limit = min(limit, oddFactor*latency)
+		}
+	}
+	return max(limit, oddMin)
+}
+
+// hungAfter is how long a disk or a worker may make no progress.
+func (c *Cluster) hungAfter() time.Duration { return max(4*time.Second, 2*c.Election) }
+
+// anotherWorks reports whether clients would be better off with another node.
+func (c *Cluster) anotherWorks(node kv.NodeID) bool {
+	for r := range c.reporting {
+		if f := r.Facts; r.Node != node && f.Stuck < StallMin &&
+			f.Disks[LogDisk].isPrompt() && f.Disks[EngineDisk].isPrompt() {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,86 @@
+package health
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The faults that the simulator lacks, and what must not be taken for one.
+func TestMonitor(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		measure func(in *Measured, round int64)
+		want    kv.FindingKind
+	}{
+		"the engine hangs": {func(in *Measured, round int64) {
+			in.Disks[EngineDisk].Waiting = time.Duration(round) * Interval
+		}, DiskHung},
+		"far slower than the peer": {func(in *Measured, _ int64) {
+			in.Disks[LogDisk] = Writes{Mean: 90 * ms, Longest: 90 * ms}
+		}, DiskSlow},
+		"a little slower": {func(in *Measured, _ int64) {
+			in.Disks[LogDisk] = Writes{Mean: 60 * ms, Longest: 900 * ms}
+		}, ""},
+		"stuck":    {func(in *Measured, _ int64) { in.Stuck = time.Minute }, WorkerStuck},
+		"a detour": {func(in *Measured, _ int64) { in.Members[1].Relayed = true }, LinkBroken},
+		"much loss": {func(in *Measured, round int64) {
+			in.Members[1].Sent, in.Members[1].Lost = 10*round, round
+		}, LinkUnstable},
+		"little loss": {func(in *Measured, round int64) {
+			in.Members[1].Sent, in.Members[1].Lost = 1000*round, round
+		}, ""},
+		"resets": {func(in *Measured, round int64) {
+			in.Members[1].Connects = uint64(round / 5)
+		}, LinkUnstable},
+		"an old release restarts": {func(in *Measured, round int64) {
+			in.Members[1].Old, in.Members[1].Connects = true, uint64(round/5)
+		}, ""},
+	} {
+		peer := &Facts{Hears: []kv.NodeID{1}, Disks: [diskCount]Disk{{Latency: 8 * ms}}}
+		m, now := NewMonitor(0, 1), wire.Instant(0)
+		var found Findings
+		for round := range int64(20) {
+			for !m.Tick(now) {
+				now += wire.Instant(TickInterval)
+			}
+			in := &Measured{Members: []Member{{Node: 1}, {Node: 2, Connected: true}}}
+			test.measure(in, round)
+			for _, p := range m.Round(now, in) {
+				m.Answered(now, p, peer)
+			}
+			found = Find(m.Cluster(in, m.Facts()))
+		}
+		if test.want != "" && !found.Has(1, test.want) || len(found) > min(len(test.want), 1) {
+			t.Errorf("%s: found %v, want %q", name, found, test.want)
+		}
+	}
+}
+
+func TestPauseIsNoFaultOfDiskOrPeer(t *testing.T) {
+	m, now := NewMonitor(0, 1), wire.Instant(time.Minute)
+	in := &Measured{Members: []Member{{Node: 1}, {Node: 2}}, Stuck: time.Minute}
+	in.Disks[LogDisk].Waiting = time.Minute
+	m.Tick(now)
+	m.Round(now, in)
+	if found := Find(m.Cluster(in, m.Facts())); len(found) > 0 {
+		t.Error(found)
+	}
+}
+
+func TestFactsFitIntoAPacket(t *testing.T) {
+	const peers = 8
+	disk := Disk{time.Hour, time.Second, windowRounds}
+	data, err := json.Marshal(Facts{
+		Started: 1 << 60, Wall: 1 << 60, Disks: [diskCount]Disk{disk, disk},
+		Hears: make([]kv.NodeID, peers),
+		Links: slices.Repeat([]Link{{To: 10, Fault: LinkUnstable, Slow: 100}}, peers),
+	})
+	if err != nil || len(data) > 1000 {
+		t.Errorf("%d bytes: %v", len(data), err)
+	}
+}

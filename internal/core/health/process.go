@@ -1,0 +1,133 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The findings of processes.
+const (
+	WorkerStuck    kv.FindingKind = "worker_stuck"
+	NodeStarved    kv.FindingKind = "node_starved"
+	NodeRestarting kv.FindingKind = "node_restarting"
+)
+
+const (
+	// A process is starved if it was paused for starvedMin of a window, and starvedFactor times as
+	// long as another one.
+	starvedMin    = windowRounds * Interval / 6
+	starvedFactor = 5
+	// restartsWithin is the time in which repeatsMin restarts are a finding. It ends when the
+	// process has run for as long as these took, or for restartsQuietMax.
+	restartsWithin   = wire.Instant(5 * time.Minute)
+	restartsQuietMax = wire.Instant(30 * time.Second)
+)
+
+// pauseMeter notices that the process did not run, by ticks that come late.
+type pauseMeter struct {
+	// resumedAt is the end of the last long pause.
+	tickedAt, resumedAt wire.Instant
+	// current is the sum of the pauses since the last round.
+	current time.Duration
+	paused  window[time.Duration]
+}
+
+func (m *pauseMeter) tick(now wire.Instant) {
+	late := time.Duration(now-m.tickedAt) - TickInterval
+	if m.tickedAt = now; late >= TickInterval {
+		m.current += late
+	}
+	if late >= StallMin {
+		m.resumedAt = now
+	}
+}
+
+// round returns Facts.Paused. The longest pause is left out: a single one is over.
+func (m *pauseMeter) round() time.Duration {
+	m.paused.push(m.current)
+	if m.current = 0; m.paused.repeats(1) < repeatsMin {
+		return 0
+	}
+	return m.paused.sum() - slices.Max(m.paused[:])
+}
+
+// limit cuts the age of some work to the time since the last long pause.
+func (m *pauseMeter) limit(age time.Duration) time.Duration {
+	return min(age, time.Duration(m.tickedAt-m.resumedAt))
+}
+
+// explains reports whether work that has just ended may have spent most of its time in pauses.
+func (m *pauseMeter) explains(took time.Duration) bool {
+	return 2*max(m.paused[0], m.paused[1]) > took
+}
+
+// restartMeter has the times at which a peer was last seen to restart, the newest first.
+type restartMeter [repeatsMin]wire.Instant
+
+func (m *restartMeter) add(now wire.Instant) {
+	copy(m[1:], m[:])
+	m[0] = now
+}
+
+func (m *restartMeter) goesOn(now wire.Instant) bool {
+	first, last := m[len(m)-1], m[0]
+	return first != 0 && last-first < restartsWithin && now-last < min(last-first, restartsQuietMax)
+}
+
+func findStuckWorkers(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		if r.Facts.Stuck >= c.hungAfter() {
+			found = append(found, kv.Finding{
+				Kind: WorkerStuck, Node: r.Node, Severity: kv.SeverityFailed,
+				Unready: true,
+				Cause: fmt.Sprintf("a worker of %s is stuck: it has applied nothing for %v", r.Name,
+					r.Facts.Stuck.Round(time.Second)),
+				Remedy: "It may wait for its disk. If that works, end the node with SIGQUIT, " +
+					"start it again, and report the stacks that it has printed.",
+			})
+		}
+	}
+	return found
+}
+
+func findStarved(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		if c.isStarved(r) {
+			found = append(found, kv.Finding{
+				Kind: NodeStarved, Node: r.Node, Severity: kv.SeverityDegraded,
+				Cause: fmt.Sprintf("%s keeps freezing, or is starved of CPU: its process was "+
+					"paused for %v lately", r.Name, r.Facts.Paused.Round(time.Second)),
+				Remedy: "Look at its CPU limit, at swapping, and at the load of its machine.",
+			})
+		}
+	}
+	return found
+}
+
+// isStarved compares with the other nodes: if all lack CPU, none is at fault.
+func (c *Cluster) isStarved(r *Report) bool {
+	for other := range c.reporting {
+		if r.Facts.Paused >= max(starvedMin, starvedFactor*other.Facts.Paused) {
+			return true
+		}
+	}
+	return false
+}
+
+// findRestarting asks the peers: a process does not remember those before it.
+func findRestarting(c *Cluster) (found Findings) {
+	for _, l := range c.links {
+		if l.Restarts {
+			found = append(found, kv.Finding{
+				Kind: NodeRestarting, Node: l.To, Severity: kv.SeverityDegraded,
+				Cause:  c.nameOf(l.To) + " keeps restarting",
+				Remedy: "Look at the end of its log, its memory limit, and its liveness probe.",
+			})
+		}
+	}
+	return found
+}

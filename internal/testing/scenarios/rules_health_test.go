@@ -1,0 +1,220 @@
+package scenarios
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/sim"
+)
+
+// grayFault is a fault of one node, and the finding that has to name it.
+type grayFault struct {
+	name string
+	kind kv.FindingKind
+	// within is the time that this may take, in seconds.
+	within int
+	// strike is called in each second of the fault.
+	strike func(h *node, second int)
+}
+
+var grayFaults = []grayFault{
+	{"none", "", 30, func(*node, int) {}},
+	{"one slow sync", "", 30, func(h *node, s int) { h.StallDisk(s < 3) }},
+	{"hung disk", health.DiskHung, 10, func(h *node, _ int) { h.StallDisk(true) }},
+	{"slow disk", health.DiskSlow, 30, func(h *node, _ int) { h.SlowDisk(300 * time.Millisecond) }},
+	{"stalling disk", health.DiskSlow, 30, func(h *node, s int) { h.StallDisk(s%5 < 3) }},
+	{"clock ahead", health.ClockWrong, 10, func(h *node, _ int) { h.SetWallClock(time.Hour) }},
+	{"slow clock", health.ClockWrong, 30, func(h *node, s int) {
+		h.SetWallClock(-time.Duration(s) * time.Second / 10)
+	}},
+	{"frozen", health.NodeSilent, 10, func(h *node, _ int) { h.Pause() }},
+	{"freezing", health.NodeStarved, 30, func(h *node, s int) {
+		if h.Pause(); s%5 >= 2 {
+			h.Resume()
+		}
+	}},
+	{"restarting", health.NodeRestarting, 30, func(h *node, s int) {
+		if s%6 == 0 {
+			h.Kill()
+			h.Start()
+		}
+	}},
+	{"sends no long packets", health.LinkMTU, 30, func(h *node, _ int) {
+		h.st.loseLongPackets(func(m *sim.Message) bool { return m.From == h.ID })
+	}},
+	{"gets no long packets", health.LinkMTU, 30, func(h *node, _ int) {
+		h.st.loseLongPackets(func(m *sim.Message) bool { return m.To == h.ID })
+	}},
+	{"one way", health.NodeSilent, 10, func(h *node, _ int) {
+		h.st.Drop = func(m *sim.Message) bool { return m.From == h.ID }
+	}},
+	{"flapping", health.LinkUnstable, 30, func(h *node, s int) {
+		if h.st.Connect(); s%6 < 2 {
+			h.st.isolate(h)
+		}
+	}},
+	{"one cut link", health.LinkBroken, 30, func(h *node, _ int) {
+		h.st.isolate(h, h.st.others(h)[0])
+	}},
+	{"delayed", health.LinkSlow, 30, func(h *node, s int) {
+		if usual := h.st.Delay; s == 0 {
+			h.st.Delay = func(from, to kv.NodeID) time.Duration {
+				if from == h.ID && to != h.ID {
+					return 3*usual(from, to) + 200*time.Millisecond
+				}
+				return usual(from, to)
+			}
+		}
+	}},
+}
+
+// loseLongPackets acts as TCP does: a lost packet holds up all later ones, until the transport
+// gives up the connection.
+func (st *cluster) loseLongPackets(on func(*sim.Message) bool) {
+	if st.Drop != nil {
+		return
+	}
+	stalledUntil := map[[2]kv.NodeID]time.Duration{}
+	st.Drop = func(m *sim.Message) bool {
+		link := [2]kv.NodeID{m.From, m.To}
+		if st.Now() >= stalledUntil[link] && m.From != m.To && on(m) &&
+			len(wire.AppendMessage(nil, &m.Message)) > 1400 {
+			stalledUntil[link] = st.Now() + 2500*time.Millisecond
+		}
+		return st.Now() < stalledUntil[link]
+	}
+}
+
+func longPut() worker.Request { return puts("a", strings.Repeat("x", 2000)) }
+
+// The findings name each fault and no other node, and the cluster survives the failures that it
+// claims to. The seed chooses the size of the cluster, its distances, the load and the victims.
+func TestFindingsAreTrue(t *testing.T) {
+	for i, fault := range grayFaults {
+		for seed := range suite.Size(2, 6) {
+			t.Run(fmt.Sprint(fault.name, "/", seed), func(t *testing.T) {
+				rng := rand.New(rand.NewPCG(uint64(seed), uint64(i)))
+				nodes := 3 + 2*rng.IntN(2)
+				prove(t, setting{nodes: nodes, replicas: nodes, health: true}, func(st *cluster) {
+					sick := st.nodes[seed%2*rng.IntN(nodes)] // often the leader
+					st.suffer(rng, sick, fault)
+					st.expectNamed(sick, fault.kind)
+					st.expectSurvival(rng, sick, fault.kind)
+				})
+			})
+		}
+	}
+}
+
+// suffer runs the cluster without the fault, and then with it.
+func (st *cluster) suffer(rng *rand.Rand, sick *node, fault grayFault) {
+	oneWay, busy := time.Duration(rng.IntN(2)*rng.IntN(100))*time.Millisecond, rng.IntN(2) == 0
+	st.Delay = func(from, to kv.NodeID) time.Duration {
+		if from == to {
+			return 0
+		}
+		return oneWay
+	}
+	st.Wait(time.Duration(rng.Int64N(int64(time.Second))))
+	for second := -3 - rng.IntN(10); second < fault.within; second++ {
+		if second >= 0 {
+			fault.strike(sick, second)
+		}
+		if busy {
+			st.others(sick)[0].ask(longPut())
+		}
+		st.Wait(time.Second)
+		for _, f := range health.Merge(st.statuses()) {
+			if second < 0 || fault.kind == "" || f.Node != sick.ID && f.Peer != sick.ID {
+				st.Failf("a false finding in second %d: %s", second, f.Cause)
+			}
+		}
+	}
+}
+
+func (st *cluster) statuses() (answers []kv.StatusAnswer) {
+	for _, h := range st.nodes {
+		answers = append(answers, kv.StatusAnswer{Node: h.ID, Status: h.Status()})
+	}
+	return answers
+}
+
+// expectNamed checks that each other node knows the fault, and that a fit node leads.
+func (st *cluster) expectNamed(sick *node, kind kv.FindingKind) {
+	for _, h := range st.others(sick) {
+		found := h.Status().Findings
+		if kind != "" && (len(found) != 1 || found[0].Kind != kind) {
+			st.Failf("%v finds %v, want %s of %v", h.ID, found, kind, sick.ID)
+		}
+	}
+	if found := health.Merge(st.statuses()); !found.MayLead(sick.ID) {
+		st.Until("other leaders", 3*time.Second, func() bool {
+			return !slices.ContainsFunc(st.Shards(), func(s placement.Shard) bool {
+				return st.leaderOf(s.ID) == nil || st.leaderOf(s.ID) == sick
+			})
+		})
+	}
+}
+
+// expectSurvival stops as many healthy nodes as may fail, and expects a write.
+func (st *cluster) expectSurvival(rng *rand.Rand, sick *node, kind kv.FindingKind) {
+	others, most := st.others(sick), len(st.nodes)/2
+	survives := placement.Assess(others[0].Map(), placement.NewReports(st.statuses())).Survives()
+	if survives < most-1 || kind == "" && survives != most {
+		st.Failf("%d nodes survive only %d failures", len(st.nodes), survives)
+	}
+	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	for _, h := range others[:survives] {
+		h.Kill()
+	}
+	st.Wait(5 * time.Second)
+	st.leader(1).write(longPut())
+}
+
+func TestSlowSpellEverywhereMakesNoneUnready(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		for second := range 30 {
+			for _, h := range st.nodes {
+				h.StallDisk(second < 15+int(h.ID))
+				if why := health.Merge(st.statuses()).WhyUnready(h.ID); why != "" {
+					st.Failf("unready in second %d: %s", second, why)
+				}
+			}
+			st.Wait(time.Second)
+		}
+		if found := health.Merge(st.statuses()); len(found) > 0 {
+			st.Failf("findings outlast their fault: %v", found)
+		}
+		st.awaitPreferred()
+	})
+}
+
+// No finding shows this fault: the preferred node fails only while it leads.
+func TestLeadershipReturnsEverLater(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		sick := st.node(1)
+		for _, least := range []time.Duration{0, 20, 40, 80} {
+			st.Wait(time.Second)
+			st.isolate(sick)
+			st.Wait(2 * time.Second)
+			st.Connect()
+			back := st.Now()
+			st.Until("its return", (least+10)*time.Second, func() bool {
+				return st.leaderOf(kv.SystemShard) == sick
+			})
+			if took := st.Now() - back; took < (least-2)*time.Second {
+				st.Failf("it leads again after %v, want %d s", took, least)
+			}
+		}
+	})
+}
