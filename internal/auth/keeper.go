@@ -99,6 +99,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		k.stopped.Go(func() { k.syncRenewals(ctx) })
 	}
 	k.stopped.Go(func() { k.poll(ctx) })
+	k.stopped.Go(func() { k.rereadRegularly(ctx) })
 	return k
 }
 

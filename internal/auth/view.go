@@ -3,6 +3,7 @@ package auth
 import (
 	"bytes"
 	"context"
+	"hash/crc32"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 type view struct {
 	record  Tables
 	version uint64
+	// checksum is that of the record as it is stored.
+	checksum uint32
 	// tables is record, joined with the catalog of shards.
 	tables  Tables
 	shards  *placement.Map
@@ -52,7 +55,8 @@ func (k *Keeper) newView(r kv.Record) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.join(&view{record: t, version: r.Version}, k.shardMap()), nil
+	v := &view{record: t, version: r.Version, checksum: crc32.ChecksumIEEE(r.Data)}
+	return k.join(v, k.shardMap()), nil
 }
 
 // join completes a view that is not published yet, and returns it.
