@@ -46,6 +46,22 @@ func (p Priority) Cost(work time.Duration, under Pressure) time.Duration {
 	return work * 100 / percents[p][under]
 }
 
+// verifyRate is in bytes a second. A shorter read than verifyBytesMin costs as much as that.
+const (
+	verifyRate     = 5 << 20
+	verifyBytesMin = 64 << 10
+)
+
+// VerifyCost is Cost for reading data only to verify it. That work never ends, so it has a fixed
+// rate, even on an idle node.
+func VerifyCost(bytes int, under Pressure) time.Duration {
+	cost := time.Duration(max(bytes, verifyBytesMin)) * time.Second / verifyRate
+	if under == Strained {
+		return 2 * cost
+	}
+	return cost
+}
+
 // Burst is how much time an unused Budget saves up. It is one tick of a worker, so that work that
 // is only looked at on ticks gets its whole share.
 const Burst = 50 * time.Millisecond

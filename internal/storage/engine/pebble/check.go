@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/objstorage"
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // Check implements engine.Engine. It verifies the checksum of every block on
@@ -35,6 +37,20 @@ func (e *Engine) Check() error {
 		return errors.Join(found...)
 	}
 	return wrap(e.db.CheckLevels(nil), "check levels of "+e.dir)
+}
+
+// Files implements engine.FileLister.
+func (e *Engine) Files() (files []engine.File, _ error) {
+	paths, err := e.livePaths()
+	for _, path := range paths {
+		number, _ := fileNumber(e.options.FS.PathBase(path))
+		sum, _ := e.noting.ledger.get(number)
+		files = append(files, engine.File{
+			Path: path, Bytes: sum.size, CRC: sum.whole,
+			Check: func() error { return e.checkFile(path) },
+		})
+	}
+	return files, err
 }
 
 // livePaths are the tables and blob files that are the state.

@@ -75,6 +75,18 @@ func (e *Engine) Check() error {
 	return errors.Join(found...)
 }
 
+// Files implements engine.FileLister.
+func (e *Engine) Files() (files []engine.File, _ error) {
+	list, err := e.liveTables()
+	for _, t := range list {
+		files = append(files, engine.File{
+			Path: e.FS.PathJoin(e.dir, t.name), Bytes: t.size, CRC: t.sum,
+			Check: func() error { return e.checkTable(t) },
+		})
+	}
+	return files, err
+}
+
 // checkNewest reads the newest tables of a directory, up to engine.OpenCheckBytes. It
 // does so before RocksDB may compact them: a block has a checksum, but nothing in it says
 // where it belongs, so a compaction would make misplaced blocks into a valid table.

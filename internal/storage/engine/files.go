@@ -1,0 +1,17 @@
+package engine
+
+// File is a data file of an engine. It never changes, but a compaction may delete it at any time.
+type File struct {
+	Path  string
+	Bytes int64
+	// CRC is the CRC-32C of all its bytes as they were written, 0 if that is unknown.
+	CRC uint32
+	// Check verifies the file at once, through the page cache. A file that was compacted passes.
+	Check func() error
+}
+
+// FileLister is an engine that keeps its data in files.
+type FileLister interface {
+	// Files returns those of the current state.
+	Files() ([]File, error)
+}
