@@ -185,7 +185,10 @@ func (c *cluster) run() error {
 		c.root.checkSessions()
 		c.settle()
 	}
-	return c.finalChecks.check()
+	if err := c.finalChecks.check(); err != nil {
+		return err
+	}
+	return c.finalChecks.checkRepair()
 }
 
 // settle waits for the last effects of the load and the faults.

@@ -35,6 +35,8 @@ func describeDemand(r *wire.Request) string {
 		return fmt.Sprintf("lease op %d id %d ttl %d %v", q.Op, q.ID, q.TTL, q.Shard)
 	case r.Compact != nil:
 		return fmt.Sprintf("compact %v", r.Compact.Revision)
+	case r.Compare != nil:
+		return fmt.Sprintf("compare %+v", *r.Compare)
 	case r.Alarm != nil:
 		return (&AlarmOp{Request: *r.Alarm}).String()
 	case r.Record != nil:

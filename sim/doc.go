@@ -20,6 +20,7 @@
 //	recovery          loses nodes for good, and recovers as an operator does (Config.Recover)
 //	release           what a node tells and understands until it is upgraded (Config.UpgradeFrom)
 //	tenant            a key space with its own clients and History; some come and go
+//	comparisonTruth   which replicas may differ when they are compared; changes a value silently
 //	client            random operations, one after the other, never repeated
 //	task              a client's operations; some tasks keep an invariant of their own
 //	leaseClient       grants leases: keeps some alive, lets others expire, revokes some

@@ -19,10 +19,11 @@ import (
 // Options configures a Cluster.
 type Options struct {
 	// Layout has the nodes, which are numbered from 1, and the shards.
-	Layout   placement.Layout
-	Bounds   replica.Bounds
-	Watches  watch.Bounds
-	ReadMode replica.ReadMode
+	Layout    placement.Layout
+	Bounds    replica.Bounds
+	Watches   watch.Bounds
+	ReadMode  replica.ReadMode
+	Comparing replica.Comparing
 	// Timers has the settings of the nodes without the defaults.
 	Timers map[kv.NodeID]timing.Settings
 	// Mutant is a deliberate bug.

@@ -54,6 +54,9 @@ func (m *monitor) readClock() (wall int64) {
 func (m *monitor) facts() health.Facts {
 	facts := m.core.Facts()
 	facts.Wall = m.readClock()
+	for _, t := range m.node.threads {
+		t.worker.Comparisons().State().AddTo(&facts.Data)
+	}
 	return facts
 }
 

@@ -129,7 +129,8 @@ func isRoutine(m *wire.Message) bool {
 			t == raftpb.MsgHeartbeat || t == raftpb.MsgHeartbeatResp
 	case m.Request != nil:
 		q := m.Request
-		return q.Range != nil || q.Oracle != nil || q.PollEvents != nil || q.Close != nil
+		return q.Range != nil || q.Oracle != nil || q.PollEvents != nil || q.Close != nil ||
+			q.Compare != nil
 	}
 	return m.Greeting == nil
 }

@@ -57,6 +57,7 @@ type node struct {
 	timers    *timing.Timers
 	monitor   *monitor
 	faultState
+	comparisonTruth
 	membership
 }
 
@@ -236,7 +237,7 @@ func (n *node) work(restarted bool) {
 			Slot: worker.Slot{Index: i, Count: shape.Workers}, Node: n.id,
 			Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Log: n.log,
 			Map: n.shards.Map(), Timing: n.c.timing(n.timers), Bounds: n.c.bounds(),
-			Restarted: restarted, Claims: claims,
+			Restarted: restarted, Claims: claims, Comparing: n.c.comparing(),
 			ReadMode: n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
 			OracleWindow: n.c.cfg.Sizes.oracleWindow(),
 			Thresholds: worker.Thresholds{

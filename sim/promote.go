@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -36,7 +38,7 @@ func (c *observer) checkPromotions(r *replica.Replica) {
 }
 
 // checkRemovals is called when a leader has changed the members of its shard. A replica
-// may be removed only if its node lost it, or once all assigned nodes have voters.
+// may be removed only if its node lost it or set it aside, or once all assigned nodes have voters.
 func (c *observer) checkRemovals(r *replica.Replica) {
 	d := r.Descriptor()
 	before, known := c.groups[r.Shard()]
@@ -49,7 +51,8 @@ func (c *observer) checkRemovals(r *replica.Replica) {
 	}
 	for _, rep := range before.Replicas {
 		n := c.nodes[rep.Node]
-		if _, ok := d.Replica(rep.ID); ok || rep.Learner || n.wiped {
+		if _, ok := d.Replica(rep.ID); ok || rep.Learner || n.wiped ||
+			slices.Contains(n.setAside, r.Shard()) {
 			continue
 		}
 		for _, id := range d.Nodes {

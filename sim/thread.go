@@ -136,6 +136,7 @@ func (t *thread) pass(now wire.Instant) {
 			sampleStack(func() { t.worker.Process(now) }))
 	}
 	t.node.c.observer.observe(t)
+	t.compare(eff)
 	for _, tenant := range t.node.c.tenants {
 		tenant.regard(t)
 		tenant.saveApplied(t)

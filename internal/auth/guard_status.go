@@ -96,6 +96,7 @@ func redact(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	}
 	for _, st := range statuses {
 		st.Follow, st.Standbys = shownFollow(st.Follow, r.readsAll()), nil
+		st.Storage.SetAside = kv.SetAside{}
 	}
 }
 

@@ -102,6 +102,7 @@ type StorageStatus struct {
 	Slow bool `json:"slow,omitempty"`
 	// NoRoomFor lists the shards whose replica did not fit on the disk in the last few minutes.
 	NoRoomFor []ShardID `json:"no_room_for,omitempty"`
+	SetAside  SetAside  `json:"set_aside,omitzero"`
 }
 
 // BackupStatus is a node's view of the cluster's automatic backups.

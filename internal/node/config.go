@@ -153,6 +153,9 @@ type Config struct {
 	// SnapshotRate limits the bytes a second of the snapshots that the node sends to
 	// new replicas and to those far behind; 0 is no limit.
 	SnapshotRate int64
+	// CompareInterval is the time between two comparisons of a shard's replicas, and between two
+	// reads of all files. 0 is CompareIntervalDefault.
+	CompareInterval time.Duration
 	// Zone is the node's zone, or "". The replicas of a shard are spread over zones.
 	Zone string
 	// AvoidLeading has other nodes lead the shards of this one, if they can.
@@ -194,6 +197,7 @@ const (
 )
 
 func (c Config) withDefaults() Config {
+	c.CompareInterval = cmp.Or(c.CompareInterval, CompareIntervalDefault)
 	c.Durability = cmp.Or(c.Durability, DurabilitySync)
 	c.Timers = cmp.Or(c.Timers, timing.New(timing.Settings{}))
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, c.Timers.Settings().RequestTimeout())

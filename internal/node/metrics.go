@@ -58,6 +58,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	out := sink{ch}
 	out.findings(c.n)
+	out.comparisons(c.n.comparer)
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
 	listed := map[kv.ShardID]bool{}

@@ -39,6 +39,12 @@ var (
 		"How many more nodes may fail, whichever they are, while all shards keep a majority.")
 	findingCount = declare("findings",
 		"Faults of a node, as this node knows them.", "kind", "node")
+	comparedBytes = declare("compared_bytes_total",
+		"Bytes that the node has hashed to compare its replicas with the others.")
+	scrubbedBytes = declare("scrubbed_bytes_total",
+		"Bytes of data files that the node has read to verify their checksums.")
+	replicasSetAside = declare("replicas_set_aside",
+		"Files of replicas that differed from the majority, until an operator deletes them.")
 	votingMembers = declare("voting_members",
 		"Members of the cluster that are not learners, drained or leaving.")
 	shardLeader = declare("shard_leader_node",

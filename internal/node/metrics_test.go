@@ -81,7 +81,7 @@ func sum(f *dto.MetricFamily) float64 {
 func TestMetricsAreDeclared(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityMemory)
 	n := c.nodes[0]
-	compare(t, "engine", engineMetrics, n.engine.Metrics())
+	compareNames(t, "engine", engineMetrics, n.engine.Metrics())
 	values := n.raftlog.Metrics()
 	for name := range values {
 		_, bucket := bucketBound(name)
@@ -89,10 +89,10 @@ func TestMetricsAreDeclared(t *testing.T) {
 			delete(values, name)
 		}
 	}
-	compare(t, "log", logMetrics, values)
+	compareNames(t, "log", logMetrics, values)
 }
 
-func compare(t *testing.T, part string, declared metricSet, told map[string]float64) {
+func compareNames(t *testing.T, part string, declared metricSet, told map[string]float64) {
 	t.Helper()
 	for name := range told {
 		if _, ok := declared[name]; !ok {

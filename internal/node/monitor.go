@@ -62,6 +62,7 @@ func (m *monitor) facts() health.Facts {
 	m.mu.Unlock()
 	_, facts.Wall = m.node.wall.read()
 	facts.Backup = m.node.backups.Job()
+	facts.Data = m.node.comparer.dataFacts()
 	return facts
 }
 

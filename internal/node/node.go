@@ -29,6 +29,7 @@ type Node struct {
 	membership  *membership
 	mapKeeper   *mapKeeper
 	snapshots   *snapshotSender
+	comparer    *comparer
 	backups     *archive.Scheduler
 	newShards   newShards
 	tenants     tenants
@@ -129,6 +130,7 @@ func newNode(r *resources) *Node {
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),
 	}
 	n.space.raiseAlarm = n.store.RaiseAlarm
+	n.comparer = newComparer(n)
 	n.statusRounds = &statusRounds{
 		resources: r, statuses: newStatuses(r.cfg.hooks.clock()), own: n.Status,
 		membership: n.membership,
@@ -164,6 +166,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.Answer(restoredTopic, n.answerRestored)
 	n.OnFindings(n.logFindings)
 	n.Answer(tenantsTopic, n.answerTenants)
+	n.Answer(compareTopic, n.comparer.answerDemand)
 	n.monitor.open()
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,
@@ -199,6 +202,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
+	n.running.Go(n.comparer.run)
 	n.running.Go(n.mapKeeper.run)
 	n.running.Go(func() { n.mapKeeper.sizes.run(n.resources) })
 	n.running.Go(func() {

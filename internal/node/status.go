@@ -31,6 +31,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	st.Revision = n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
+	st.Storage.SetAside = n.comparer.setAsideStatus()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}
 	for _, t := range n.threads.get() {
 		ok := t.inspect(ctx, func(_ wire.Instant, w *worker.Worker) {

@@ -149,6 +149,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	for i := range eff.Streams {
 		t.node.snapshots.stream(t, eff.Streams[i])
 	}
+	t.node.comparer.carryOut(t, eff)
 	// A client that learns that an alarm is cleared may put at once.
 	if eff.System != nil {
 		before := t.node.systemState.update(eff.System)

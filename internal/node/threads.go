@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/compare"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -151,13 +152,14 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.PartBytes())
 	cached := n.cfg.recentBytes()
 	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = cached, cached
+	comparing := replica.Comparing{Interval: n.cfg.CompareInterval, PartBytes: compare.PartBytes}
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,
 		Log: n.raftlog, Map: n.shards.Map(), BeforeTenants: n.allowTenants,
 		Timing: timing, Bounds: bounds, ReadMode: n.cfg.ReadMode,
-		AutoCompaction: n.cfg.AutoCompaction,
-		Restarted:      n.membership.restarted, Logger: n.log,
+		AutoCompaction: n.cfg.AutoCompaction, Comparing: comparing,
+		Restarted: n.membership.restarted, Logger: n.log,
 	}
 }
 

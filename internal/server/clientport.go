@@ -106,7 +106,7 @@ func newClientServer(
 		Backups: online.New(online.Config{
 			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
 		}, registry),
-		Versions: behind, Followers: followers, Events: o.events,
+		Versions: behind, Followers: followers, Events: o.events, Compare: o.compare,
 		BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
 	})
 	s := &clientServer{

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -55,6 +56,7 @@ type Options struct {
 	history *samples.History
 	events  *eventlog.Log
 	node    online.Node
+	compare httpapi.Comparer
 }
 
 // Server is a running node with its ports for clients and metrics.
@@ -121,7 +123,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	c.Auth.Sharer = s.node
 	registry.MustRegister(s.node.Accounts())
-	o.history, o.node = s.startSampling(c.Auth.Meter), s.node
+	o.history, o.node, o.compare = s.startSampling(c.Auth.Meter), s.node, s.node.Compare
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
 		s.node.OnStatus(s.clients.users.CompleteStatus)

@@ -81,6 +81,8 @@ type Options struct {
 	Versions inspect.Cluster
 	// Backups needs Users and Versions. If nil, it has no routes.
 	Backups *online.Service
+	// Compare needs Users and Versions. If nil, its route is not found.
+	Compare Comparer
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits
@@ -95,6 +97,7 @@ type Options struct {
 type api struct {
 	promoter  Promoter
 	followers Followers
+	comparer  Comparer
 	store     kv.Store
 	log       *slog.Logger
 	// users is nil without authentication.
@@ -128,7 +131,7 @@ func New(store kv.Store, opts Options) http.Handler {
 	opts.WatchHeartbeat = cmp.Or(opts.WatchHeartbeat, watchHeartbeatDefault)
 	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
 	a := &api{
-		promoter: opts.Promoter, followers: opts.Followers,
+		promoter: opts.Promoter, followers: opts.Followers, comparer: opts.Compare,
 		store: &timedStore{store, opts.RequestTimeout},
 		log:   opts.Logger,
 

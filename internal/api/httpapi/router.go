@@ -55,6 +55,7 @@ func (a *api) routes(opts Options) []route {
 		{leaseRoute + "{id}", inTenant, []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
 		{"/v1/promote", inTenant, []method{{"POST", a.promoteCluster}}},
 		{"/v1/compact", inTenant, []method{{"POST", a.compact}}},
+		{"/v1/compare", ofCluster, []method{{"POST", a.compareReplicas}}},
 		{"/v1/revision", inTenant, []method{{"GET", a.revisionAt}, {"POST", a.bumpRevision}}},
 		{"/v1/du", inTenant, []method{{"GET", a.diskUsage}}},
 		{"/v1/history", inTenant, []method{{"GET", a.orAt(0, a.history)}}},

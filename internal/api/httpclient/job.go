@@ -16,6 +16,9 @@ import (
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
+// ComparePath is that of the job that compares all replicas.
+const ComparePath = "/v1/compare"
+
 // Job is a request that may take any time, such as one to /v1/du or /v1/undo.
 type Job struct {
 	Method, Path string
@@ -31,14 +34,18 @@ type Job struct {
 
 // Run decodes the report of a job into result. If a node fails, it starts again at the next one.
 func (c *Client) Run(ctx context.Context, job Job, result any) error {
-	return explainOld(c.eachEndpoint(ctx, func(to *url.URL) (bool, error) {
+	err := c.eachEndpoint(ctx, func(to *url.URL) (bool, error) {
 		err := c.runAt(ctx, to, &job, result)
 		if next, ok := errors.AsType[*tryNextError](err); ok && job.Once &&
 			!errors.Is(err, ErrUnreachable) {
 			err = next.error
 		}
 		return true, err
-	}))
+	})
+	if job.Path == ComparePath && errors.Is(err, errNoRoute) {
+		return kv.Because(err, "the node runs Miruvor before 0.4.0, which compares no replicas")
+	}
+	return explainOld(err)
 }
 
 func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) error {

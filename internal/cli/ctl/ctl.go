@@ -17,7 +17,7 @@ func AddCommands(root *cobra.Command) {
 		newLoad(), newDump(), newUser(), newRole(), newAuth(), newCompact(), newStatus(), newTop(),
 		newSlow(), newEvents(),
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild(),
-		newPromote())
+		newPromote(), newCompare())
 	root.AddCommand(newDu(), newHistory(), newUndo(), newTenant())
 	addWatchFlags(root)
 }

@@ -44,6 +44,7 @@ func (t *topology) print(out io.Writer, all bool) error {
 		fmt.Fprintln(out, "tenants", notation.Grouped(uint64(t.Tenants)))
 	}
 	t.printDates(out)
+	t.printSetAside(out)
 	fmt.Fprintln(out)
 	if err := t.printNodes(out); err != nil {
 		return err
@@ -66,6 +67,16 @@ func (t *topology) printDates(out io.Writer) {
 		}
 		if !n.DownSince.IsZero() {
 			fmt.Fprintf(out, "no contact with %s since %s\n", n.Name, since)
+		}
+	}
+}
+
+// printSetAside says where nodes keep the replicas that were rebuilt.
+func (t *topology) printSetAside(out io.Writer) {
+	for _, n := range t.Nodes {
+		if s := n.Storage; s != nil && s.SetAside.Replicas > 0 {
+			fmt.Fprintf(out, "replicas of %s that differed from the majority: %d, kept in %s\n",
+				n.Name, s.SetAside.Replicas, s.SetAside.Folder)
 		}
 	}
 }

@@ -273,6 +273,9 @@ func (f flags) placement() {
 	f.add(&f.c.AutoSplitLoad, "auto-split-load",
 		"writes a second at which a shard is split, if another node has\n"+
 			"capacity for half. Four reads count as a write. 0: never")
+	f.add(&f.c.CompareInterval, "compare-interval",
+		"pause between two comparisons of a shard's replicas, and\n"+
+			"between two checks of the node's files")
 	f.size(&f.c.SnapshotRate, "snapshot-rate",
 		"rate limit for snapshots that the node sends to new and\n"+
 			"lagging replicas, in bytes a second. 0: no limit")

@@ -54,6 +54,7 @@ const (
 	Catalog
 	StagedCopies
 	Events
+	Comparisons
 
 	count
 )
@@ -143,6 +144,10 @@ var table = [count]row{
 	TokenNonces: {name: "a distinct token for each sign-in", level: Level040, needs: Members},
 	Findings:    {name: "findings of a node's health", level: Level040, needs: Server},
 	Setbacks:    {name: "times after the clocks were set back", level: Level040, needs: Members},
+	Comparisons: {
+		name: "the comparison of replicas", level: Level040, needs: Replicas,
+		refusal: "replicas can be compared",
+	},
 	LargeTxnDeletes: {
 		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
 		barsDowngrade: true, format: 5,

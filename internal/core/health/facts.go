@@ -24,6 +24,7 @@ type Facts struct {
 	// Hears has the peers that answer steadily, Links those with which something is wrong.
 	Hears []kv.NodeID `json:"hears,omitzero"`
 	Links []Link      `json:"links,omitzero"`
+	Data  DataFacts   `json:"data,omitzero"`
 }
 
 // Report is what one node knows of another, or of itself.

@@ -21,6 +21,9 @@ var rules = []struct {
 	{findSlowDisks, []kv.FindingKind{DiskSlow}},
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
 	{findSlowLinks, []kv.FindingKind{LinkSlow}},
+	{findUnsoundData, []kv.FindingKind{
+		ReplicaDiffers, ReplicasDisagree, ComparisonOverdue, FileDamaged,
+	}},
 }
 
 // Find returns the faults that the reports show.

@@ -60,6 +60,7 @@ const (
 	KindRecovering  Kind = 'r'
 	KindPlan        Kind = 'q'
 	KindSuspended   Kind = 's'
+	KindQuarantined Kind = 'x'
 )
 
 const (

@@ -122,6 +122,10 @@ func (r *Replica) connect() {
 	}
 	*r.snapshots = Snapshots{group: g, members: r.members}
 	r.members.snapshots = r.snapshots
+	r.members.quarantine = &Quarantine{group: g, members: r.members}
+	r.comparison = &Comparison{
+		group: g, outbox: r.outbox, splits: r.splits, quarantine: r.members.quarantine,
+	}
 	*r.idling = Idling{
 		group: g, members: r.members, revisions: r.revisions, closing: r.closing, feed: r.feed,
 		decisions: r.decisions,
@@ -168,7 +172,7 @@ func (r *Replica) inOrder() []component {
 		r.splits, r.mergeSource, r.mergeTarget, r.fence,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
-		r.closing, r.feed, r.members,
+		r.closing, r.feed, r.members, r.members.quarantine, r.comparison,
 		r.reads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
 	}
 }
@@ -237,6 +241,12 @@ func (r *Replica) Snapshots() *Snapshots { return r.snapshots }
 
 // Idling returns the component that makes an idle shard cheap.
 func (r *Replica) Idling() *Idling { return r.idling }
+
+// Comparison returns the component that compares the replicas.
+func (r *Replica) Comparison() *Comparison { return r.comparison }
+
+// Quarantine returns the component that takes a replica that differs out of service.
+func (r *Replica) Quarantine() *Quarantine { return r.members.quarantine }
 
 // Closing returns the component that closes revisions.
 func (r *Replica) Closing() *Closing { return r.closing }

@@ -170,6 +170,7 @@ type Config struct {
 	Timing      Timing
 	Bounds      Bounds
 	ReadMode    ReadMode
+	Comparing   Comparing
 	// Cache is the memory for cached versions that the replica shares with others of its
 	// goroutine. With nil it has its own.
 	Cache *mvcc.CachePool
@@ -247,6 +248,8 @@ type Output struct {
 	Saves   []Save
 	Answers []Answer
 	Streams []Stream
+	Hashes  []HashJob
+	Asides  []AsideJob
 	// Attaches are requests to the system shard. The worker calls Attached with each
 	// answer.
 	Attaches []Attach

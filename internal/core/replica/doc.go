@@ -26,6 +26,7 @@
 //	following                        the mode, and revisions of another cluster
 //	fence                            refuses requests that an old map has routed
 //	Idling                           makes a shard without work cheap
+//	Comparison, Quarantine           find a replica that differs, and have it replaced
 //	OracleMark, LeaseRecords, Alarms the system shard's state
 //	outbox                           records to save and messages to send for Raft
 //
@@ -55,7 +56,8 @@
 //
 //  1. Only the leader that has applied an entry of its own term evaluates, so
 //     its speculative state (engine plus overlay) is exactly the log's prefix.
-//  2. Revisions in the log strictly increase; apply panics otherwise.
+//  2. Revisions in the log strictly increase; apply panics otherwise, or quarantines a
+//     follower that has just returned.
 //  3. A proposal that raft drops leaves the overlay, with everything evaluated
 //     after it, in the same step.
 //  4. The applied index, the descriptor and the data change in one batch.

@@ -111,6 +111,9 @@ func (i *Idling) use(now wire.Instant) {
 	i.end(now)
 }
 
+// End ends the idling of a replica that has got work without a message of Raft.
+func (i *Idling) End(now wire.Instant) { i.use(now) }
+
 // end makes Raft ticked again. If the leader has been silent, Raft first learns how
 // much time has passed: otherwise the follower would refuse to vote for another
 // election timeout. But if this node has stalled, heartbeats may be waiting for it.

@@ -26,11 +26,12 @@ type Members struct {
 	// peers has the nodes' current incarnations, 0 for a founder's first directory.
 	peers map[kv.NodeID]kv.Incarnation
 	// peersAt is the first tick after peers last changed, 0 before that.
-	peersAt   wire.Instant
-	placing   placing
-	change    lastChange
-	reads     *reads
-	snapshots *Snapshots
+	peersAt    wire.Instant
+	placing    placing
+	change     lastChange
+	reads      *reads
+	snapshots  *Snapshots
+	quarantine *Quarantine
 	leadingTerm
 	// offer waits until this follower has applied all: see postponeOffer.
 	offer postponedOffer
@@ -120,7 +121,8 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 	for _, rep := range m.absentFirst(now) {
 		switch {
 		case rep.ID == m.id:
-		case m.isReplaced(&rep), m.isLeaving(&rep) && (placed || rep.Learner):
+		case m.isReplaced(&rep), m.isLeaving(&rep) && (placed || rep.Learner),
+			m.quarantine.mayRemove(rep):
 			if !m.canRemove(now, rep.ID) {
 				continue
 			}
@@ -211,7 +213,7 @@ func unmarshalChange(data []byte, cc *raftpb.ConfChange) error {
 // few of them. Raft's RecentActive is cleared once per election timeout, perhaps just
 // before each call, so it can't be used.
 func (m *Members) caughtUp(now wire.Instant, id kv.ReplicaID) bool {
-	if !m.responsive(now, id) {
+	if !m.responsive(now, id) || m.quarantine.has(id) {
 		return false
 	}
 	commit := m.raft.BasicStatus().GetCommit()

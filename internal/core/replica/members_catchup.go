@@ -58,10 +58,11 @@ func (m *Members) noteApplied(now wire.Instant) {
 }
 
 // Joining reports whether this replica is incomplete of the shard yet: it has not
-// caught up since it was opened, or waits for its vote.
+// caught up since it was opened, waits for its vote, or is quarantined.
 func (m *Members) Joining() bool {
 	self, ok := m.state.desc.On(m.cfg.Node)
-	return !ok || self.ID != m.id || self.Learner && !m.isStandby(&self) || !m.catchUp.done
+	return !ok || self.ID != m.id || self.Learner && !m.isStandby(&self) || !m.catchUp.done ||
+		m.quarantine.on
 }
 
 // isReplaced reports whether a replica's node has another directory now.

@@ -176,8 +176,8 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 		o.snapshots.send(to, m, out)
 		return
 	case raftpb.MsgVote, raftpb.MsgPreVote:
-		if o.refuseVote(now, m) {
-			return // its own vote is promised too
+		if o.refuseVote(now, m) || o.members.quarantine.on {
+			return // its own vote is promised too, or it must not lead
 		}
 	case raftpb.MsgApp:
 		if o.isNoticeOnly(m) {

@@ -169,14 +169,15 @@ func (r *Replica) waitsFor(e *raftpb.Entry) bool {
 	if err != nil {
 		r.broken(e.GetIndex(), "entry of term %d: %v", e.GetTerm(), err)
 	}
-	return waits || r.splits.waitsFor(e)
+	return waits || r.splits.waitsFor(e) || r.comparison.waitsFor(e)
 }
 
 func (r *Replica) applyOne(e *raftpb.Entry, out *Output) {
 	if out.Batch == nil {
 		out.Batch = r.shared.NewBatch()
 	}
-	if err := r.applyEntry(mvcc.BatchOf(r.cfg.Shard, out.Batch), e); err != nil {
+	err := r.applyEntry(mvcc.BatchOf(r.cfg.Shard, out.Batch), e)
+	if err != nil && !r.Quarantine().absorbs(err) {
 		r.broken(e.GetIndex(), "entry of term %d: %v", e.GetTerm(), err)
 	}
 	r.state.applied.Index, r.state.applied.Term = e.GetIndex(), e.GetTerm()

@@ -18,7 +18,8 @@ import (
 // that it leads, and has not given its keys to another shard. After it returns true,
 // the replica must not be used.
 func (r *Replica) Retire(out *Output) bool {
-	return (!r.role.leader || r.state.desc.HasGiven()) && r.RetireAny(out)
+	return (!r.role.leader || r.state.desc.HasGiven()) && !r.Quarantine().keepsData() &&
+		r.RetireAny(out)
 }
 
 // RetireAny is Retire for a shard that no longer exists, so it ends a leader too.
@@ -209,7 +210,8 @@ func deleteState(e engine.Engine, desc *placement.Descriptor, keys kv.Range) err
 			return fmt.Errorf("shard %v: delete: %w", shard, err)
 		}
 	}
-	if err := b.Set(keyspace.NodeShardKey(keyspace.KindRemoved, shard), nil); err != nil {
+	removed := keyspace.NodeShardKey(keyspace.KindRemoved, shard)
+	if err := errors.Join(b.Set(removed, nil), b.Delete(quarantineKey(shard))); err != nil {
 		return fmt.Errorf("shard %v: delete: %w", shard, err)
 	}
 	if split := desc.Split; split != nil {

@@ -45,6 +45,7 @@ type Replica struct {
 	idling     *Idling
 	following  *following
 	fence      *fence
+	comparison *Comparison
 
 	// Changes of the group's members and of its range.
 	members     *Members
@@ -282,6 +283,9 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 			}
 		}
 	case raftpb.MsgTimeoutNow:
+		if r.members.quarantine.on {
+			return
+		}
 		if r.members.postponeOffer(now, msg) {
 			r.idling.use(now)
 			return

@@ -43,9 +43,9 @@ func (s *Snapshots) take(index uint64) engine.Ingest {
 
 // send answers Raft's request for a snapshot with the shard's current state.
 func (s *Snapshots) send(to placement.Replica, m *raftpb.Message, out *Output) {
-	if s.reshaping.converting || s.state.desc.HasGiven() {
+	if s.reshaping.converting || s.state.desc.HasGiven() || s.members.quarantine.on {
 		// A part of the history is still under another shard's ID, or the data now
-		// belongs to another shard.
+		// belongs to another shard, or it is wrong.
 		s.reshaping.snapshotAwaited = true
 		s.raft.ReportSnapshot(uint64(to.ID), raft.SnapshotFailure)
 		return
@@ -161,7 +161,7 @@ func (s *Snapshots) Needs(h *wire.SnapshotHeader) bool {
 	index := h.Msg.GetSnapshot().GetMetadata().GetIndex()
 	return h.Msg.GetTo() == uint64(s.id) && h.Msg.GetTerm() >= s.role.term &&
 		index > s.state.applied.Index && s.received == nil && s.role.installing == 0 &&
-		len(s.applying.messages) == 0
+		len(s.applying.messages) == 0 && !s.members.quarantine.keepsData()
 }
 
 // Decline answers an offered snapshot that this replica does not need. The leader

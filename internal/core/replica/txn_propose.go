@@ -127,7 +127,7 @@ func (p *proposals) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	}
 	for _, eff := range effects {
 		if eff.rev <= p.state.applied.Ordered {
-			return fmt.Errorf("revision %v follows %v", eff.rev, p.state.applied.Ordered)
+			return fmt.Errorf("%w: %v follows %v", errOutOfOrder, eff.rev, p.state.applied.Ordered)
 		}
 		if err := p.writeVersions(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
 			return err

@@ -16,6 +16,7 @@ type Maintenance struct {
 	Record  *RecordRequest
 	Follow  *Follow
 	Fence   *Fence
+	Compare *Compare
 	// Status asks the node itself, not a shard.
 	Status *StatusRequest
 }

@@ -31,6 +31,7 @@ const (
 	requestFollow     = 22<<2 | kindStruct
 	requestMapVersion = 29<<2 | kindUint
 	requestFence      = 30<<2 | kindStruct
+	requestCompare    = 31<<2 | kindStruct
 
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
@@ -86,6 +87,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendCompact(append(buf, requestCompact), q.Compact)
 	case q.Follow != nil:
 		buf = appendFollow(append(buf, requestFollow), q.Follow)
+	case q.Compare != nil:
+		buf = appendComparison(append(buf, requestCompare), q.Compare)
 	case q.Fence != nil:
 		buf = appendFence(append(buf, requestFence), q.Fence)
 	case q.Alarm != nil:
@@ -124,7 +127,7 @@ func (r *reader) request(out *Request) {
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepare != nil, out.Decide != nil, out.Resolve != nil,
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
-		out.Follow != nil, out.Sequence != nil, out.Fence != nil,
+		out.Follow != nil, out.Sequence != nil, out.Fence != nil, out.Compare != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
 		out.Merge != nil, out.Versions != nil))
 }
@@ -160,6 +163,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 		out.Compact = r.compact()
 	case requestFollow:
 		out.Follow = r.follow()
+	case requestCompare:
+		out.Compare = r.comparison()
 	case requestFence:
 		out.Fence = r.fence()
 	case requestAlarm:

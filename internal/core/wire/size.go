@@ -69,6 +69,8 @@ func requestSize(q *Request) int {
 		return len(q.Versions.Keys.Start) + len(q.Versions.Keys.End)
 	case q.Follow != nil:
 		return len(q.Follow.Data) + len(q.Follow.Changes)
+	case q.Compare != nil:
+		return len(q.Compare.Position)
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:

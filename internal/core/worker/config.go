@@ -49,10 +49,11 @@ type Config struct {
 	// stores any of them. It stores none if that returns false.
 	BeforeTenants func() bool
 	// Map is the node's shard map at the start; UpdateMap replaces it.
-	Map      *placement.Map
-	Timing   replica.Timing
-	Bounds   replica.Bounds
-	ReadMode replica.ReadMode
+	Map       *placement.Map
+	Timing    replica.Timing
+	Bounds    replica.Bounds
+	ReadMode  replica.ReadMode
+	Comparing replica.Comparing
 	// AutoCompaction configures when the cluster compacts itself.
 	AutoCompaction control.AutoCompaction
 	// OracleWindow is how many revisions the oracle reserves ahead.
@@ -156,6 +157,9 @@ type Effects struct {
 	Saves   []replica.Save
 	Streams []replica.Stream
 	Replies []Reply
+	// Hashes and Asides read much, so the caller runs them. It passes the results to Comparisons.
+	Hashes []replica.HashJob
+	Asides []replica.AsideJob
 	// Births are the new shards of splits and tenants. The caller flushes the engine, and then
 	// calls Adopt on the worker that serves each shard.
 	Births []replica.Birth

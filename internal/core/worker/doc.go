@@ -27,6 +27,7 @@
 //	tenants        creates their replicas, and drives their control planes
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed
+//	Comparisons    lets the leaders compare their replicas in turn
 //	mapSteps       reports the steps of splits and merges to the system shard
 //	Revisions      asks the oracle for revisions; under load in rounds
 //	closeRequests  asks leaders to close revisions

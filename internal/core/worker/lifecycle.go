@@ -106,7 +106,7 @@ func (l *lifecycle) config(shard kv.ShardID) replica.Config {
 		Engine: l.cfg.Engine, Log: l.cfg.Log.Group(shard), Timing: l.cfg.Timing,
 		Bounds: l.cfg.Bounds, ReadMode: l.cfg.ReadMode, Restarted: l.cfg.Restarted,
 		SelfSequenced: shard != kv.SystemShard, Cache: l.replicas.cache,
-		Logger: l.cfg.Logger, Clock: l.cfg.Clock,
+		Logger: l.cfg.Logger, Clock: l.cfg.Clock, Comparing: l.cfg.Comparing,
 		Tenants: func() int { return len(l.replicas.tenants()) * l.cfg.Slot.Count },
 	}
 }

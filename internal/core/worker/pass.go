@@ -173,7 +173,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	oracle := w.rpc.Map().Oracle()
 	for _, s := range w.out.Sends {
 		m := s.Message.Raft
-		if m.Shard == oracle && m.Msg.GetType() == raftpb.MsgHeartbeat {
+		if m != nil && m.Shard == oracle && m.Msg.GetType() == raftpb.MsgHeartbeat {
 			m.Allocated = w.control.LastAllocated(now)
 		}
 		w.effects.Sends = append(w.effects.Sends, s)
@@ -181,6 +181,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.Saves = append(w.effects.Saves, w.out.Saves...)
 	w.effects.Streams = append(w.effects.Streams, w.out.Streams...)
 	w.effects.Births = append(w.effects.Births, w.out.Births...)
+	w.effects.Hashes, w.effects.Asides = w.out.Hashes, w.out.Asides
 	w.effects.FlushSoon = w.out.FlushSoon
 	w.effects.Replies = w.calls.replies
 	w.effects.System = w.system.update(now)
@@ -194,6 +195,6 @@ func (w *Worker) collectEffects(now wire.Instant) {
 		}
 	}
 	w.out.Sends, w.out.Saves = emptied(w.out.Sends), emptied(w.out.Saves)
-	w.out.Streams, w.out.Births = nil, nil
+	w.out.Streams, w.out.Births, w.out.Hashes, w.out.Asides = nil, nil, nil, nil
 	w.out.FlushSoon, w.out.WakeAt = false, 0
 }

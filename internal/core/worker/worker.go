@@ -30,6 +30,7 @@ type Worker struct {
 	tenants       tenants
 	snapshots     Snapshots
 	removalChecks removalChecks
+	comparisons   Comparisons
 	early         earlyMessages
 	// steps has one element for splits, and one for merges.
 	steps [2]mapSteps
@@ -109,6 +110,7 @@ func (w *Worker) connect(now wire.Instant) {
 	w.removalChecks = removalChecks{
 		replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects.Effects,
 	}
+	w.comparisons = newComparisons(&w.replicas)
 	w.early = earlyMessages{}
 	w.steps = [2]mapSteps{
 		{calls: &w.calls, replicas: &w.replicas, affected: splitting, next: nextSplitStep},
@@ -171,6 +173,9 @@ func (w *Worker) Replica(shard kv.ShardID) *replica.Replica { return w.replicas.
 // Snapshots returns the part that receives snapshots.
 func (w *Worker) Snapshots() *Snapshots { return &w.snapshots }
 
+// Comparisons returns the part that compares replicas.
+func (w *Worker) Comparisons() *Comparisons { return &w.comparisons }
+
 // Revisions returns the part that knows which revisions are assigned.
 func (w *Worker) Revisions() *Revisions { return &w.revisions }
 
@@ -186,6 +191,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.tenants.tick(now)
 	w.system.poll(now)
 	w.removalChecks.tick(now)
+	w.comparisons.tick(now)
 	w.lifecycle.removeMerged()
 	if w.lifecycle.removeLogs() {
 		w.effects.WriteLog = true
@@ -227,6 +233,8 @@ func (w *Worker) Receive(now wire.Instant, from kv.NodeID, m wire.Message) {
 	switch {
 	case m.Raft != nil:
 		w.receiveRaft(now, from, m.Raft)
+	case m.Request != nil && m.Request.Compare != nil:
+		w.comparisons.receive(now, from, m.Request)
 	case m.Request != nil:
 		w.serve(now, replica.Origin{Node: from, ID: m.Request.ID}, m.Request)
 	case m.Response != nil:
@@ -283,6 +291,8 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 		w.respond(from, wire.Response{
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),
 		})
+	case r.Quarantine().On():
+		r.Submit(now, from, req, &w.out) // which refuses it
 	case req.Sequence != nil && r.Leading():
 		w.sequence(now, from, req.Sequence)
 	case req.Sequence == nil && r.IsOutdated(from):

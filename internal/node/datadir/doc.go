@@ -7,6 +7,7 @@
 //	.events     the events of the cluster (package eventlog)
 //	engine/     the storage engine that node.json names (package storage)
 //	log/        the Raft log of all shards
+//	.replicas/  replicas that differed from the majority (package aside)
 //
 // etcd.go has what else a node keeps there if it runs in the place of etcd.
 //

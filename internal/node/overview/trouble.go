@@ -207,7 +207,8 @@ func (t *View) diagnoseAlarms() {
 			t.report("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
 				"(alarm no_space)", name, remedy)
 		case kv.AlarmCorrupt:
-			t.report("%s has damaged data: stop it and run miruvor check (alarm corrupt)", name)
+			t.report("%s has damaged data, or had: run miruvor compare, and if that finds "+
+				"nothing, miruvor alarm disarm (alarm corrupt)", name)
 		default:
 			t.report("%s has the alarm %v", name, a.Kind)
 		}

@@ -40,6 +40,8 @@ func (r *resolver) checkPlacement() {
 	r.refuseIf(r.AutoSplitLoad != 0 && r.AutoSplitLoad < 100,
 		"--auto-split-load is %d, it must be 0 or at least 100", r.AutoSplitLoad)
 	// At that rate, 8 GiB take two and a half hours.
+	r.refuseIf(r.CompareInterval < 0 || r.CompareInterval > 365*24*time.Hour,
+		"--compare-interval is %v, it must be positive, and a year at most", r.CompareInterval)
 	r.refuseIf(r.SnapshotRate != 0 && r.SnapshotRate < 1<<20,
 		"--snapshot-rate is %d, it must be 0 or at least 1MiB", r.SnapshotRate)
 }

@@ -132,6 +132,7 @@ type Config struct {
 	AutoSplit                     bool
 	AutoSplitBytes, AutoSplitLoad int64
 	SnapshotRate                  int64
+	CompareInterval               time.Duration
 }
 
 // EtcdTLS is etcdflags.TLS. Programs that embed a server don't link that package.
@@ -179,6 +180,7 @@ func Default() Config {
 		AutoSplitBytes:        8 << 30,
 		AutoSplitLoad:         placement.BusyLoad,
 		SnapshotRate:          32 << 20, // 8 GiB take less than five minutes
+		CompareInterval:       node.CompareIntervalDefault,
 		Timers: timing.Settings{
 			Election: timing.ElectionDefault, Heartbeat: timing.HeartbeatDefault,
 		},

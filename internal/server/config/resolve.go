@@ -134,6 +134,7 @@ func (r *resolver) node() node.Config {
 		ReplaceAfter: r.ReplaceLostAfter, SnapshotRate: r.SnapshotRate,
 	}
 	n.Limits.RequestBytesMax, n.Limits.OpsMax = r.RequestBytesMax, r.TxnOpsMax
+	n.CompareInterval = r.CompareInterval
 	if r.ReadMode == "quorum" {
 		n.ReadMode = replica.ReadQuorum
 	}

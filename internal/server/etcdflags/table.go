@@ -62,7 +62,8 @@ var experimental = func() map[string]*Flag {
 
 const (
 	notNeeded    = "Miruvor does not need it"
-	featureGates = "only SetMemberLocalAddr counts. Lease checkpoints are always on"
+	featureGates = "only SetMemberLocalAddr counts. Lease checkpoints are always on, and " +
+		"so are the comparisons of InitialCorruptCheck and CompactHashCheck"
 	ofRaft       = "a starting node always campaigns early; its pre-vote disturbs no leader"
 	ofPeers      = "keep-alives hold a connection between nodes open, however slow it is"
 	ofStorage    = "the data is not stored by bbolt"
@@ -282,12 +283,12 @@ var Flags = []Flag{
 	{Name: "compaction-batch-limit", Default: "0", Effect: Ignored, Text: ofCompaction},
 	{Name: "compaction-sleep-interval", Default: "0s", Effect: Ignored, Text: ofCompaction},
 	{
-		Name: "corrupt-check-time", Default: "0s", Effect: Ignored,
-		Text: "damage is found by checksums",
+		Name: "corrupt-check-time", Default: "0s", Setting: "compare-interval",
+		Text: "replicas are also compared without it",
 	},
 	{
-		Name: "compact-hash-check-time", Default: "1m0s", Effect: Ignored,
-		Text: "damage is found by checksums",
+		Name: "compact-hash-check-time", Default: "1m0s", Setting: "compare-interval",
+		Text: "the shorter of the two times counts",
 	},
 	{
 		Name: "downgrade-check-time", Default: "5s", Effect: Ignored,

@@ -1,6 +1,10 @@
 package etcdflags
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+	"time"
+)
 
 // timers translates etcd's times, which are milliseconds. Its default election timeout is not ours,
 // so that counts too if it is given.
@@ -14,5 +18,25 @@ func (t *Translation) timers() {
 		default:
 			t.add(name, strconv.FormatUint(millis, 10)+"ms")
 		}
+	}
+}
+
+// compareInterval translates the times of etcd's two checks, which are one here.
+func (t *Translation) compareInterval() {
+	var times []time.Duration
+	for _, name := range []string{"corrupt-check-time", "compact-hash-check-time"} {
+		value := t.values[name]
+		d, err := time.ParseDuration(value)
+		if nanos, bad := strconv.ParseInt(value, 10, 64); bad == nil { // as etcd's file has it
+			d, err = time.Duration(nanos), nil
+		}
+		if d > 0 {
+			times = append(times, d)
+		} else if err != nil && value != "" {
+			t.Ignored = append(t.Ignored, Note{name, "it is no duration"}) // 0.3.0 has started
+		}
+	}
+	if len(times) > 0 {
+		t.add("compare-interval", slices.Min(times).String())
 	}
 }

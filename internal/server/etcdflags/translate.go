@@ -65,6 +65,7 @@ func Translate(v Values) (*Translation, error) {
 		}
 	}
 	t.timers()
+	t.compareInterval()
 	t.discovery()
 	t.maxLearners()
 	return t, errors.Join(t.problems...)
@@ -157,11 +158,13 @@ var special = map[string]func(t *Translation, value string){
 		}
 		t.add("log-format", value)
 	},
-	"heartbeat-interval": func(*Translation, string) {}, // see timers
-	"election-timeout":   func(*Translation, string) {},
-	"auth-token":         (*Translation).authToken,
-	"auth-token-ttl":     (*Translation).authTokenTTL,
-	"unsafe-no-fsync":    func(t *Translation, _ string) { t.add("durability", "os") },
+	"heartbeat-interval":      func(*Translation, string) {}, // see timers
+	"election-timeout":        func(*Translation, string) {},
+	"corrupt-check-time":      func(*Translation, string) {}, // see compareInterval
+	"compact-hash-check-time": func(*Translation, string) {},
+	"auth-token":              (*Translation).authToken,
+	"auth-token-ttl":          (*Translation).authTokenTTL,
+	"unsafe-no-fsync":         func(t *Translation, _ string) { t.add("durability", "os") },
 }
 
 // FlagOf returns the flag for a setting of miruvor start, or "".

@@ -15,10 +15,11 @@ import (
 
 // setting describes a cluster. The zero value is three nodes with one data shard.
 type setting struct {
-	nodes   int
-	splitAt []string
-	mode    replica.ReadMode
-	timers  map[kv.NodeID]timing.Settings
+	nodes     int
+	comparing replica.Comparing
+	splitAt   []string
+	mode      replica.ReadMode
+	timers    map[kv.NodeID]timing.Settings
 	// bounds and watches, if set, change the bounds of a real node.
 	bounds  func(*replica.Bounds)
 	watches func(*watch.Bounds)
@@ -58,7 +59,7 @@ func newCluster(set setting) *cluster {
 		},
 		Health:   set.health,
 		ReadMode: set.mode, Mutant: set.bug, Pebble: set.pebble, Timers: set.timers,
-		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
+		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(), Comparing: set.comparing,
 		Replied: func(n *sim.Node, r *worker.Reply) { st.replied(st.node(n.ID), r) },
 		Stopped: func(n *sim.Node) { st.node(n.ID).loseOps() },
 	}

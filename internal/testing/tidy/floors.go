@@ -46,6 +46,8 @@ var floors = map[string]int{
 	"internal/node/eventlog":     3,  // the events of all nodes
 	"internal/node/samples":      3,  // the last hour of all nodes
 	"internal/core/mvcc":         2,  // versions, evaluation, history
+	"internal/core/compare":      2,  // whether replicas differ
+	"internal/node/scrub":        2,  // verifies the files of a running node
 	"internal/core/placement":    2,  // the shard map
 	"internal/net/transport":     2,  // how messages travel
 	"internal/core/replica":      3,  // one shard's copy
@@ -62,6 +64,7 @@ var floors = map[string]int{
 	"internal/node/datadir":      7,  // the data directory
 	"internal/node/takeover":     10, // a start on etcd's data
 	"internal/node/repair":       8,  // what is done to a stopped node
+	"internal/node/aside":        8,  // saves a replica that differs
 	"internal/node":              9,  // one process
 	"internal/api/httpapi":       10, // HTTP over kv.Store
 	"internal/api/etcdapi":       10, // etcd's gRPC services over kv.Store

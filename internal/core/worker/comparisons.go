@@ -1,0 +1,235 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/compare"
+	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Comparisons lets the leaders here compare their shards in turn, one part each, so that a large
+// shard does not delay the others. It wakes no replica unless one differs.
+type Comparisons struct {
+	cfg      *Config
+	replicas *Replicas
+	// Urgent rounds don't wait for the pauses of regular ones.
+	regular, urgent turns
+	// silent has the nodes that have missed a deadline, and not answered since. They are asked,
+	// but not awaited.
+	silent map[kv.NodeID]bool
+	// excusedAt is when each replica was first seen, or last had nothing to be compared with.
+	excusedAt  map[*replica.Replica]wire.Instant
+	surveyedAt wire.Instant
+	state      ComparisonState
+}
+
+// turns is a queue of leaders, of which one at a time has a question open.
+type turns struct {
+	urgent bool
+	queue  []*replica.Replica
+	// stale means that more leaders may be due.
+	stale   bool
+	current *replica.Replica
+	// until is the deadline of current, or else the end of the pause.
+	until wire.Instant
+}
+
+// ComparisonState lists the shards whose replica here needs attention.
+type ComparisonState struct {
+	Quarantined, Overdue []kv.ShardID
+	// Disputed has the nodes whose replicas differ without a majority.
+	Disputed map[kv.ShardID][]kv.NodeID
+	// Mismatches counts the tries with different digests, also those that were not confirmed.
+	Mismatches int
+}
+
+// AddTo adds the state to the facts of its node.
+func (s ComparisonState) AddTo(facts *health.DataFacts) {
+	facts.Quarantined = append(facts.Quarantined, s.Quarantined...)
+	facts.Overdue = append(facts.Overdue, s.Overdue...)
+	for _, id := range slices.Sorted(maps.Keys(s.Disputed)) {
+		dispute := health.Dispute{Shard: id, Nodes: s.Disputed[id]}
+		facts.Disputes = append(facts.Disputes, dispute)
+	}
+}
+
+// DemandedRound is the progress of a round for which an operator waits.
+type DemandedRound struct {
+	compare.Round
+	Shard kv.ShardID
+	Over  bool
+}
+
+const (
+	surveyPause   = wire.Instant(time.Second)
+	digestTimeout = 5 * timing.Commit
+	// A replica is overdue after two intervals, overdueAfter, and a turnMax for each shard.
+	overdueAfter = 10 * time.Minute
+	turnMax      = 4 * time.Second
+)
+
+func newComparisons(rs *Replicas) Comparisons {
+	return Comparisons{
+		cfg: rs.cfg, replicas: rs, urgent: turns{urgent: true},
+		silent: map[kv.NodeID]bool{}, excusedAt: map[*replica.Replica]wire.Instant{},
+	}
+}
+
+func (cs *Comparisons) tick(now wire.Instant) {
+	if cs.cfg.Comparing.Interval == 0 {
+		return
+	}
+	if now >= cs.surveyedAt+min(surveyPause, wire.Instant(cs.cfg.Comparing.Interval)) {
+		cs.survey(now)
+	}
+	cs.advance(now, &cs.regular)
+	cs.advance(now, &cs.urgent)
+}
+
+// State returns the state as of a second ago at most. It must not be changed.
+func (cs *Comparisons) State() ComparisonState { return cs.state }
+
+func (cs *Comparisons) isSupported() bool { return cs.replicas.support.Has(feature.Comparisons) }
+
+func (cs *Comparisons) survey(now wire.Instant) {
+	rs := cs.replicas
+	// Time in which the process did not run counts against no replica.
+	if now-cs.surveyedAt > wire.Instant(overdueAfter/2) || !cs.isSupported() {
+		clear(cs.excusedAt)
+	}
+	for r := range cs.excusedAt {
+		if rs.lacks(r) || len(r.Descriptor().Replicas) <= 1 || r.Comparison().IsReshaping() {
+			delete(cs.excusedAt, r)
+		}
+	}
+	cs.surveyedAt, cs.regular.stale, cs.urgent.stale = now, true, true
+	cs.state = ComparisonState{
+		Disputed: map[kv.ShardID][]kv.NodeID{}, Mismatches: cs.state.Mismatches,
+	}
+	limit := 2*cs.cfg.Comparing.Interval + overdueAfter +
+		turnMax*time.Duration(rs.copies[cs.cfg.Node])
+	for _, shard := range rs.order {
+		r := rs.byShard[shard]
+		c := r.Comparison()
+		if cs.excusedAt[r] == 0 {
+			cs.excusedAt[r] = now
+		}
+		switch {
+		case r.Quarantine().On():
+			cs.state.Quarantined = append(cs.state.Quarantined, shard)
+		case len(c.Disputed()) > 0:
+			cs.state.Disputed[shard] = c.Disputed()
+		case now-max(c.ComparedAt(), cs.excusedAt[r]) > wire.Instant(limit):
+			cs.state.Overdue = append(cs.state.Overdue, shard)
+		}
+		if cs.isSupported() && rs.rpc.Shard(shard) != nil {
+			c.Remind(now, rs.out)
+		}
+	}
+}
+
+// advance ends the current turn if it can, and begins the next.
+func (cs *Comparisons) advance(now wire.Instant, t *turns) {
+	if r := t.current; r != nil && !cs.replicas.lacks(r) {
+		for node := range r.Comparison().Awaited {
+			if now < t.until && !cs.silent[node] {
+				return
+			}
+			cs.silent[node] = node != cs.cfg.Node
+		}
+		t.until, t.stale = now+r.Comparison().Judge(now, cs.replicas.out), true
+		if r.Comparison().HasSuspects() {
+			cs.state.Mismatches++
+			cs.cfg.Logger.Warn("the replicas have different digests", "shard", r.Shard())
+		}
+		cs.wakeIfNeeded(now, r)
+	}
+	if t.current = nil; now < t.until || !cs.isSupported() {
+		return
+	}
+	if t.current = cs.next(now, t); t.current != nil {
+		t.until = now + cs.cfg.Timing.Of(digestTimeout)
+		t.current.Comparison().Ask(now, cs.replicas.out)
+	}
+}
+
+// next returns the next leader that is due, nil if there is none.
+func (cs *Comparisons) next(now wire.Instant, t *turns) *replica.Replica {
+	rs := cs.replicas
+	isDue := func(r *replica.Replica) bool {
+		return r.Comparison().IsDue(now) && r.Comparison().IsUrgent(now) == t.urgent &&
+			r != cs.regular.current && r != cs.urgent.current && rs.rpc.Shard(r.Shard()) != nil
+	}
+	if len(t.queue) == 0 && t.stale {
+		t.stale = false
+		for i := range rs.order { // from any shard, so that restarts starve none
+			shard := rs.order[(scramble(uint64(now))>>1+uint64(i))%uint64(len(rs.order))]
+			if r := rs.byShard[shard]; isDue(r) {
+				t.queue = append(t.queue, r)
+			}
+		}
+	}
+	for len(t.queue) > 0 {
+		r := t.queue[0]
+		if t.queue = t.queue[1:]; !rs.lacks(r) && isDue(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+func (cs *Comparisons) wakeIfNeeded(now wire.Instant, r *replica.Replica) {
+	if r.Quarantine().HasWork() {
+		cs.replicas.wake(r)
+		r.Idling().End(now)
+	}
+}
+
+func (cs *Comparisons) receive(now wire.Instant, from kv.NodeID, req *wire.Request) {
+	delete(cs.silent, from)
+	if r := cs.replicas.byShard[req.Shard]; r != nil {
+		r.Comparison().Receive(now, from, req.Compare, cs.replicas.out)
+		cs.wakeIfNeeded(now, r)
+		cs.advance(now, &cs.urgent)
+	} else if m := *req.Compare; m.Op == wire.CompareAsk {
+		m.Op = wire.CompareRefused
+		out := cs.replicas.out
+		out.Sends = append(out.Sends, replica.CompareSend(from, req.Shard, &m))
+	}
+}
+
+// Hashed ends a job of Effects.Hashes: see replica.Comparison.Hashed.
+func (cs *Comparisons) Hashed(
+	now wire.Instant, job *replica.HashJob, d *compare.Digest, pause time.Duration,
+) {
+	if r := cs.replicas.byShard[job.Shard]; r != nil {
+		r.Comparison().Hashed(now, job, d, wire.Instant(pause), cs.replicas.out)
+		cs.advance(now, &cs.urgent)
+	}
+}
+
+// SetAside ends a job of Effects.Asides. ok means that the copy is whole and durable.
+func (cs *Comparisons) SetAside(now wire.Instant, job *replica.AsideJob, ok bool) {
+	if r := cs.replicas.byShard[job.Shard]; r != nil {
+		r.Quarantine().SetAside(now, job, ok)
+	}
+}
+
+// Demand calls replica.Comparison.Demand of all leaders here.
+func (cs *Comparisons) Demand(now, since wire.Instant) (rounds []DemandedRound) {
+	for _, shard := range cs.replicas.order {
+		if r := cs.replicas.byShard[shard]; r.Leading() {
+			round, over := r.Comparison().Demand(now, max(since, 1))
+			rounds = append(rounds, DemandedRound{round, shard, over})
+		}
+	}
+	cs.urgent.stale = true
+	return rounds
+}

@@ -1,0 +1,211 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/compare"
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/event"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/aside"
+	"github.com/miruvor/miruvor/internal/node/scrub"
+	"github.com/miruvor/miruvor/internal/pace"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// CompareIntervalDefault is the default of Config.CompareInterval.
+const CompareIntervalDefault = 15 * time.Second
+
+// comparer does the reading and writing for worker.Comparisons, and scrubs the engine's files.
+type comparer struct {
+	*resources
+	raiseAlarm  func(context.Context, kv.Alarm) (changed bool, err error)
+	scrubber    scrub.Scrubber
+	hashedBytes atomic.Int64
+	// files counts the replicas that are set aside. saving has a token while one is written.
+	files  atomic.Int64
+	saving chan struct{}
+
+	mu sync.Mutex
+	// budget paces the regular hashes for all leaders together.
+	budget pace.Budget
+	facts  health.DataFacts
+	// unsaved has why replicas are not set aside. saved has those that are, until their rebuild.
+	unsaved map[kv.ShardID]error
+	saved   map[kv.ShardID]kv.ReplicaID
+	// demanded has each thread's last answer to an operator's demand.
+	demanded map[*thread][]worker.DemandedRound
+}
+
+func newComparer(n *Node) *comparer {
+	return &comparer{
+		resources: n.resources, raiseAlarm: n.RaiseAlarm, saving: make(chan struct{}, 1),
+		unsaved: map[kv.ShardID]error{}, saved: map[kv.ShardID]kv.ReplicaID{},
+		demanded: map[*thread][]worker.DemandedRound{},
+	}
+}
+
+// carryOut starts the jobs of a pass.
+func (c *comparer) carryOut(t *thread, eff *worker.Effects) {
+	for _, job := range eff.Hashes {
+		c.threads.background.Go(func() { c.hash(t, &job) })
+	}
+	for _, job := range eff.Asides {
+		c.threads.background.Go(func() { c.setAside(t, &job) })
+	}
+}
+
+func (c *comparer) hash(t *thread, job *replica.HashJob) {
+	defer func() { _ = job.View.Close() }()
+	digest, pause := c.digest(job)
+	t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
+		w.Comparisons().Hashed(now, job, digest, pause)
+	}})
+}
+
+// digest returns nil if the part can't be read.
+func (c *comparer) digest(job *replica.HashJob) (_ *compare.Digest, pause time.Duration) {
+	if c.scrubber.Damage() != nil {
+		return nil, 0 // the engine would fail there, though no client needs the data
+	}
+	began := time.Now()
+	digest, size, err := job.Digest(job.View)
+	if err != nil {
+		c.log.Warn("replica not compared", "shard", job.Shard, "error", err)
+		return nil, 0
+	}
+	c.hashedBytes.Add(int64(size))
+	if pause = c.pause(size, time.Since(began), job.Urgent); job.Urgent {
+		return &digest, pause
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Duration(c.cfg.hooks.clock())
+	c.budget.Spend(now, pause)
+	return &digest, c.budget.Wait(now)
+}
+
+// pause returns how long to wait after reading data to verify it.
+func (c *comparer) pause(bytes int, took time.Duration, urgent bool) time.Duration {
+	if urgent {
+		return min(pace.Normal.Cost(took, c.threads.pressure())-took, time.Second)
+	}
+	return pace.VerifyCost(bytes, c.threads.pressure())
+}
+
+func (c *comparer) setAside(t *thread, job *replica.AsideJob) {
+	c.saving <- struct{}{}
+	path, err := "", c.engine.Flush()
+	if err == nil {
+		path, err = aside.Save(c.stopping, c.dir, job)
+	}
+	<-c.saving
+	if err = errors.Join(err, job.View.Close()); err == nil {
+		c.log.Warn("a replica that differs from the majority is set aside", event.Repair,
+			"shard", job.Shard, "file", path)
+	}
+	c.mu.Lock()
+	if c.unsaved[job.Shard] = err; err == nil {
+		c.saved[job.Shard] = job.Replica
+	}
+	c.mu.Unlock()
+	t.inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
+		w.Comparisons().SetAside(now, job, err == nil)
+	}})
+}
+
+// run scrubs, and follows the state of the workers, until the node stops.
+func (c *comparer) run() {
+	s := &c.scrubber
+	s.FS, s.Engine = c.dir.FS, c.engine.(engine.FileLister)
+	s.Interval, s.Pause = c.cfg.CompareInterval, c.pause
+	c.running.Go(func() { s.Run(c.stopping) })
+	for sleep(c.stopping, time.Second) {
+		facts := c.survey()
+		c.mu.Lock()
+		for _, shard := range facts.Quarantined {
+			if err := c.unsaved[shard]; err != nil {
+				facts.Unsaved = brief(err)
+			}
+		}
+		c.facts = facts
+		c.mu.Unlock()
+		c.files.Store(int64(len(aside.List(c.dir))))
+		for _, d := range facts.Disputes {
+			c.raise(d.Nodes)
+		}
+	}
+}
+
+func (c *comparer) survey() (facts health.DataFacts) {
+	for _, t := range c.threads.get() {
+		t.call(c.stopping, func(_ wire.Instant, w *worker.Worker) {
+			w.Comparisons().State().AddTo(&facts)
+			c.noteRebuilt(w)
+		})
+	}
+	return facts
+}
+
+func (c *comparer) noteRebuilt(w *worker.Worker) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for shard, old := range c.saved {
+		if r := w.Replica(shard); r != nil && r.ID() > old && !r.Members().Joining() {
+			c.log.Info("a replica that differed is rebuilt", event.Repair, "shard", shard)
+			delete(c.saved, shard)
+		}
+	}
+}
+
+// raise raises the alarms of nodes whose replicas differ without a majority.
+func (c *comparer) raise(nodes []kv.NodeID) {
+	ctx, cancel := context.WithTimeout(c.stopping, c.cfg.Timers.Duration(alarmTimeout))
+	defer cancel()
+	for _, node := range nodes {
+		if a := (kv.Alarm{Node: node, Kind: kv.AlarmCorrupt}); !slices.Contains(c.alarms(), a) {
+			_, _ = c.raiseAlarm(ctx, a) // it is tried again
+		}
+	}
+}
+
+// dataFacts does not block.
+func (c *comparer) dataFacts() health.DataFacts {
+	c.mu.Lock()
+	f := c.facts
+	c.mu.Unlock()
+	f.Quarantined = f.Quarantined[:min(len(f.Quarantined), health.DataShardsMax)]
+	f.Disputes = f.Disputes[:min(len(f.Disputes), health.DataShardsMax)]
+	f.Overdue = f.Overdue[:min(len(f.Overdue), health.DataShardsMax)]
+	if err := c.scrubber.Damage(); err != nil {
+		f.Damage = brief(err)
+	}
+	return f
+}
+
+// brief returns the end of an error's text, which has the file's name and the cause.
+func brief(err error) string {
+	text := err.Error()
+	return text[max(0, len(text)-health.DataTextBytesMax):]
+}
+
+func (c *comparer) setAsideStatus() kv.SetAside {
+	if files := c.files.Load(); files > 0 {
+		return kv.SetAside{Replicas: int(files), Folder: c.dir.Join(aside.Folder)}
+	}
+	return kv.SetAside{}
+}
+
+func (s sink) comparisons(c *comparer) {
+	s.put(comparedBytes, float64(c.hashedBytes.Load()))
+	s.put(scrubbedBytes, float64(c.scrubber.Bytes()))
+	s.put(replicasSetAside, float64(c.files.Load()))
+}
