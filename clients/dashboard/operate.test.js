@@ -17,7 +17,17 @@ import {
 
 /** @import { Page } from 'playwright-core' */
 
-const pages = ['Events', 'Load', 'Slow requests', 'Space', 'Keys', 'Changes', 'Leases', 'Users', 'Cluster']
+const pages = [
+  'Events',
+  'Load',
+  'Slow requests',
+  'Space',
+  'Keys',
+  'Changes',
+  'Leases',
+  'Users',
+  'Cluster',
+]
 
 /**
  * Follows a link of the header, and waits for the page's content.
