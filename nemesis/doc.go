@@ -6,6 +6,7 @@
 //
 //	go run ./nemesis -time 30m -seed 7 -nodes 5 -out DIR
 //	go run ./nemesis -time 30m -seed 7 -nodes 5 -list      # only print the schedule
+//	go run ./nemesis -claims -out DIR                      # check status and events instead
 //
 //	nemesis ── netlab.Isolated ──▶ nemesis, first process of its own namespaces
 //	    schedule ── faults ──▶ netlab: links        ─┐

@@ -36,6 +36,7 @@ type faultyCluster struct {
 	links map[*links]rule
 	disks []map[*disk]faultfs.Fault
 	drift []int64
+	ahead []time.Duration
 }
 
 // rule has the conditions of links, by the host numbers of sender and receiver. The
@@ -50,7 +51,7 @@ func newFaultyCluster(c *cluster, h *history.History, observe func(string, ...an
 	for range c.nodes {
 		a.disks = append(a.disks, map[*disk]faultfs.Fault{})
 	}
-	a.drift = make([]int64, len(c.nodes))
+	a.drift, a.ahead = make([]int64, len(c.nodes)), make([]time.Duration, len(c.nodes))
 	return a
 }
 
@@ -149,6 +150,7 @@ func (a *faultyCluster) condition(link [2]int) netlab.Condition {
 		c := r[link]
 		all.Cut = all.Cut || c.Cut
 		all.Loss = max(all.Loss, c.Loss)
+		all.MTU = max(all.MTU, c.MTU)
 		all.Delay += c.Delay
 		all.Jitter = max(all.Jitter, c.Jitter)
 	}
@@ -182,10 +184,19 @@ func (a *faultyCluster) setClock(node int, jump time.Duration, drift int64) erro
 	return a.sendFaults(node, jump)
 }
 
+// setDate puts a node's date ahead of the machine's.
+func (a *faultyCluster) setDate(node int, ahead time.Duration) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ahead[node] = ahead
+	return a.sendFaults(node, 0)
+}
+
 // sendFaults sends a node its active faults. The caller holds a.mu.
 func (a *faultyCluster) sendFaults(node int, jump time.Duration) error {
 	return a.nodes[node].send(command{
 		Faults: slices.Collect(maps.Values(a.disks[node])), Jump: jump, Drift: a.drift[node],
+		Ahead: a.ahead[node],
 	})
 }
 

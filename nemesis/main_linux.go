@@ -41,6 +41,7 @@ type options struct {
 	run
 	shards int
 	list   bool
+	claims bool
 	judge  string
 }
 
@@ -61,13 +62,15 @@ func parse() (*options, error) {
 		"mean time between the calls of a client")
 	flag.StringVar(&c.dir, "out", "", "new directory for data, logs, history and report")
 	flag.BoolVar(&o.list, "list", false, "only print the schedule")
+	flag.BoolVar(&o.claims, "claims", false,
+		"instead of a schedule, check what status and events say of gray failures")
 	flag.StringVar(&o.judge, "judge", "", "only judge a history.jsonl.gz again")
 	only := flag.String("only", "", "the kinds of faults there are, with commas; all if empty")
 	bug := flag.String("mutant", "",
 		"a deliberate bug that the nodes have (internal/testing/mutant)")
 	flag.Parse()
 	var err error
-	if c.only, err = kindsNamed(*only); err != nil {
+	if c.only, err = kindsNamed(*only, o.claims); err != nil {
 		return nil, err
 	}
 	if c.mutant, err = mutant.Named(*bug); err != nil {
@@ -86,13 +89,17 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-tenants is %d, it must be from 0 to 8", c.tenants)
 	case c.readMode != "lease" && c.readMode != "quorum":
 		return nil, fmt.Errorf("-read-mode is %q, it must be lease or quorum", c.readMode)
+	case o.claims && (c.tenants > 0 || o.list):
+		return nil, errors.New("-claims has no tenants, and no schedule to list")
 	case o.pause <= 0:
 		return nil, fmt.Errorf("-pause is %v, it must be more than 0", o.pause)
 	case c.dir == "" && !o.list && o.judge == "":
 		return nil, errors.New("-out is needed, a directory that is not there yet")
 	}
 	c.splitAt = drive.Splits(o.shards)
-	c.small = (c.nodes - 1) / 2
+	if !o.claims { // beside a disk in memory, the others would be slow
+		c.small = (c.nodes - 1) / 2
+	}
 	return o, nil
 }
 
@@ -112,13 +119,19 @@ func (c *clusterConfig) setEngines(list string) error {
 }
 
 // kindsNamed returns the kinds of faults in a list of names, all if it is empty.
-func kindsNamed(list string) ([]string, error) {
+func kindsNamed(list string, gray bool) ([]string, error) {
 	if list == "" {
 		return nil, nil
 	}
 	only := strings.Split(list, ",")
 	for _, name := range only {
-		if !slices.ContainsFunc(kinds, func(k kind) bool { return k.name == name }) {
+		known := slices.ContainsFunc(kinds, func(k kind) bool { return k.name == name })
+		if gray {
+			known = slices.ContainsFunc(grayFailures, func(g grayFailure) bool {
+				return g.name == name
+			})
+		}
+		if !known {
 			return nil, fmt.Errorf("-only: there is no kind of fault called %q", name)
 		}
 	}
@@ -196,6 +209,9 @@ func (o *options) runAndReport() error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if o.claims {
+		return claims{&o.run}.do(ctx)
+	}
 	if err := o.do(ctx); err != nil {
 		return err
 	}

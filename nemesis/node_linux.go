@@ -51,6 +51,8 @@ type command struct {
 	// millionths.
 	Jump  time.Duration `json:"jump"`
 	Drift int64         `json:"drift"`
+	// Ahead is added to the date.
+	Ahead time.Duration `json:"ahead"`
 }
 
 // reply is a node's reply to a command, a line of JSON on replyFile.
@@ -80,6 +82,7 @@ func nodeMain() int {
 	return cli.MainWith(func(c *node.Config) {
 		c.SetTestOptions(node.TestOptions{
 			Files: files, Clock: clock.now,
+			WallOffset:     func() time.Duration { return time.Duration(clock.ahead.Load()) },
 			LogKeepEntries: logKeepEntries, PartBytes: partBytes,
 		})
 	})
@@ -109,6 +112,7 @@ func serveCommands(files *faultfs.FS, clock *clock) {
 			}
 		}
 		clock.change(c.Jump, c.Drift)
+		clock.ahead.Store(int64(c.Ahead))
 		_ = replies.Encode(r) // the reader may be gone
 	}
 	os.Exit(3)
@@ -143,7 +147,11 @@ func enterEpoch() error {
 }
 
 // clock is CLOCK_BOOTTIME, and can jump and drift.
-type clock struct{ state atomic.Pointer[clockState] }
+type clock struct {
+	state atomic.Pointer[clockState]
+	// ahead is command.Ahead.
+	ahead atomic.Int64
+}
 
 // clockState defines a clock from a moment on.
 type clockState struct {

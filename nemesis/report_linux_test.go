@@ -82,10 +82,10 @@ func TestReport(t *testing.T) {
 
 // TestNames: kinds of faults and bugs have exactly these names.
 func TestNames(t *testing.T) {
-	if only, err := kindsNamed("kill,bridge"); err != nil || len(only) != 2 {
+	if only, err := kindsNamed("kill,bridge", false); err != nil || len(only) != 2 {
 		t.Errorf("%v %v", only, err)
 	}
-	if _, err := kindsNamed("kill,flood"); err == nil {
+	if _, err := kindsNamed("kill,flood", false); err == nil {
 		t.Error("there is no flood")
 	}
 	if m, err := mutant.Named("apply-twice"); err != nil || m != mutant.ApplyTwice {

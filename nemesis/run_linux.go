@@ -80,8 +80,7 @@ func (r *run) problemCount() int {
 	return len(r.problems)
 }
 
-// do runs the load and the schedule, and collects the problems.
-func (r *run) do(ctx context.Context) error {
+func (r *run) startCluster() error {
 	r.history = history.New()
 	r.history.LeaseSlack = r.leaseSlack()
 	cl, err := startCluster(r.config, func(p *process, err error) {
@@ -91,6 +90,15 @@ func (r *run) do(ctx context.Context) error {
 		return err
 	}
 	r.cluster = newFaultyCluster(cl, r.history, r.observe)
+	return nil
+}
+
+// do runs the load and the schedule, and collects the problems.
+func (r *run) do(ctx context.Context) error {
+	if err := r.startCluster(); err != nil {
+		return err
+	}
+	cl := r.cluster.cluster
 	defer func() { _ = cl.close() }()
 	if err := cl.awaitReady(ctx, readyMax); err != nil {
 		return err

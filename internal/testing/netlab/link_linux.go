@@ -14,6 +14,8 @@ type Condition struct {
 	Cut bool
 	// Loss is the share of packets that is lost, from 0 to 1.
 	Loss float64
+	// MTU, unless 0, loses all packets of more bytes, and tells nobody.
+	MTU int
 	// Delay is added to each packet, and up to Jitter more, by which packets
 	// overtake each other.
 	Delay, Jitter time.Duration
@@ -29,11 +31,11 @@ type link struct {
 }
 
 // fate draws what happens to the next packet.
-func (l *link) fate() (lost bool, delay time.Duration) {
+func (l *link) fate(bytes int) (lost bool, delay time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.condition
-	if c.Cut || c.Loss > 0 && l.rng.Float64() < c.Loss {
+	if c.Cut || c.MTU > 0 && bytes > c.MTU || c.Loss > 0 && l.rng.Float64() < c.Loss {
 		return true, 0
 	}
 	if delay = c.Delay; c.Jitter > 0 {

@@ -122,7 +122,7 @@ func (n *Network) forward(from *Host) {
 // pass carries a packet to its host, now, later or never. It keeps nothing of
 // data.
 func (l *link) pass(to *Host, data []byte) {
-	lost, delay := l.fate()
+	lost, delay := l.fate(len(data))
 	switch {
 	case lost:
 		l.lost.Add(1)

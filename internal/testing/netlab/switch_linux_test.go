@@ -26,7 +26,7 @@ func TestFate(t *testing.T) {
 	} {
 		l, lost, last, overtaken := newTestLink(c.condition), 0, time.Duration(0), 0
 		for range packets {
-			gone, delay := l.fate()
+			gone, delay := l.fate(1)
 			if gone {
 				lost++
 				continue
