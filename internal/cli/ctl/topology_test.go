@@ -80,6 +80,7 @@ func TestViewsMakeOnePicture(t *testing.T) {
 ! n3 is down: connection refused at c:1
     Start it. If it runs, look at its log, and at the network between the nodes.
     If its disk is lost, start it with an empty data directory and --join.
+    Perhaps miruvor events says why it has stopped.
 ! if one more node fails, shard 0 can't be read or written
     Stop no node before all copies answer.
 

@@ -301,7 +301,8 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	default:
 		t.report("%s is down%s", n.Name, reason)
 		t.advise("Start it. If it runs, look at its log, and at the network between " +
-			"the nodes. If its disk is lost, start it with an empty data directory and --join.")
+			"the nodes. If its disk is lost, start it with an empty data directory and --join. " +
+			"Perhaps miruvor events says why it has stopped.")
 	}
 }
 
