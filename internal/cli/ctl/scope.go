@@ -37,7 +37,8 @@ var scopes = map[string]scope{
 
 	"user": ofCluster, "role": ofCluster, "auth": ofCluster, "node": ofCluster, "shard": ofCluster,
 	"rebuild": ofCluster, "tenant create": ofCluster, "tenant list": ofCluster,
-	"backup list": ofCluster, "backup changes": ofCluster,
+	"backup list": ofCluster, "backup changes": ofCluster, "events": ofCluster,
+	"compare": ofCluster,
 }
 
 func scopeOf(cmd *cobra.Command) (s scope, declared bool) {
