@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -74,7 +75,9 @@ func TestTwoOfFiveAreRebuiltInTurn(t *testing.T) {
 
 // A replica that can't be set aside stays. It neither serves nor leads, also after a restart.
 func TestQuarantineOutlastsRestart(t *testing.T) {
-	prove(t, comparingEvery(time.Second), func(st *cluster) {
+	set := comparingEvery(time.Second)
+	set.health = true
+	prove(t, set, func(st *cluster) {
 		st.putAndRest()
 		odd := st.leader(1)
 		odd.RefuseAside(true)
@@ -91,8 +94,9 @@ func TestQuarantineOutlastsRestart(t *testing.T) {
 			st.Failf("%v reads %q, and %v leads", odd.ID, value(got.Range), st.leader(1).ID)
 		}
 		st.Heal()
-		if st.Wait(5 * time.Second); !slices.Contains(odd.comparisons().Quarantined, 1) {
-			st.Failf("the replica is replaced without a copy")
+		st.Wait(5 * time.Second)
+		if found := health.Merge(st.statuses()); !found.Has(odd.ID, health.ReplicaDiffers) {
+			st.Failf("the replica is not named, or is replaced without a copy: %v", found)
 		}
 		odd.RefuseAside(false)
 		st.awaitRebuild(odd)
