@@ -54,3 +54,9 @@ func TestLongJobs(t *testing.T) {
 		close(store.results)
 	})
 }
+
+// compareReplicas is a httpapi.Comparer.
+func compareReplicas(context.Context, func(done, all int)) (kv.Comparison, error) {
+	problems := []string{"n3 differs from the majority in shard 1"}
+	return kv.Comparison{Shards: 2, Nodes: 3, Problems: problems}, nil
+}

@@ -101,7 +101,7 @@ func newStory(t *testing.T, doc *description) *story {
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 		Promoter: promoter{}, Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
 		Events:   newEvents(t),
-		Versions: s.fake,
+		Versions: s.fake, Compare: compareReplicas,
 	}))
 	t.Cleanup(s.server.Close)
 	return s

@@ -42,7 +42,7 @@ func TestStrangers(t *testing.T) {
 	api := httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}), Versions: store,
-		Backups: newBackups(t, nil, guard, users), Events: newEvents(t),
+		Backups: newBackups(t, nil, guard, users), Events: newEvents(t), Compare: compareReplicas,
 	})
 	for pattern, path := range loadDescription(t).Paths.Map() {
 		for method, operation := range path.Operations() {
