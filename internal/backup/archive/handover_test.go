@@ -89,7 +89,8 @@ func writeFor(t *testing.T, store kv.Store, d time.Duration) {
 func restoreEach(t *testing.T, dir string) {
 	t.Helper()
 	past := must(FindPast(t.Context(), dir))
-	for at := past.files[0].Revision; at <= past.files[len(past.files)-1].Revision; at++ {
+	last := past.files[len(past.files)-1].Revision
+	for at := slices.MinFunc(past.files, byRevision).Revision; at <= last; at++ {
 		if _, err := past.Write(t.Context(), io.Discard, at, dir); err != nil {
 			t.Fatalf("as of %v: %v", at, err)
 		}
@@ -159,6 +160,9 @@ func TestClocksJump(t *testing.T) {
 				slices.SortFunc(files, byRevision)
 				if len(files) < min(minute, kept) || files[len(files)-1].Revision < before {
 					t.Fatalf("%v, minute %d: %v", jump, minute, files)
+				}
+				if minute == 9 {
+					restoreEach(t, to.path)
 				}
 				newest := files[max(len(files)-kept, 0):]
 				for i, f := range newest[1:] {

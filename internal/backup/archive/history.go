@@ -117,6 +117,28 @@ func (p Past) openHistory(ctx context.Context, f File) (Backup, error) {
 	return history, err
 }
 
+// chained orders the backups by revision, if their histories prove that order. Then a wrong clock
+// has named some of them. After a loss of data there is no such proof.
+func (p Past) chained(ctx context.Context) Past {
+	if slices.IsSortedFunc(p.files, byRevision) {
+		return p
+	}
+	follows := map[string]string{}
+	for i, f := range p.files[1:] {
+		follows[p.files[i].Name] = f.Name
+	}
+	sorted := slices.SortedStableFunc(slices.Values(p.files), byRevision)
+	for i, next := range sorted[1:] {
+		if f := sorted[i]; follows[f.Name] != next.Name && f.Revision != next.Revision {
+			if end, _, _ := p.timesAfter(ctx, f); end.Revision != next.Revision {
+				return p
+			}
+		}
+	}
+	p.files = sorted
+	return p
+}
+
 // isLate reports whether a backup began after Until. Its time is rounded down to a second: in
 // doubt, an earlier one of the same revision is better.
 func (p Past) isLate(i int) bool {
@@ -162,6 +184,7 @@ func (p Past) Changes(
 	}}
 	var none error
 	found := false
+	p = p.chained(ctx)
 	for i := p.before(from - 1); i < len(p.files); i++ {
 		f := p.files[i]
 		history, err := p.openHistory(ctx, f)

@@ -20,7 +20,7 @@ import (
 func (p Past) Write(
 	ctx context.Context, w io.Writer, at kv.Revision, dir string,
 ) (none backup.Replayed, err error) {
-	f, err := p.startOf(at)
+	f, err := p.chained(ctx).startOf(at)
 	if err != nil {
 		return none, err
 	}
