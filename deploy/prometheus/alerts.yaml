@@ -76,10 +76,10 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvortenantnospace
 
       - alert: MiruvorDamagedData
-        expr: miruvor_engine_corruptions_total > 0
+        expr: max by (job, node) (miruvor_findings{kind="file_damaged"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has read damaged data from its disk"
+          summary: "Node {{ $labels.node }} has a damaged file"
           runbook_url: docs/reference/alerts.md#miruvordamageddata
 
       - alert: MiruvorSlowDisk
@@ -182,3 +182,65 @@ groups:
         annotations:
           summary: "The last backup of the cluster is {{ $value | humanizeDuration }} old"
           runbook_url: docs/reference/alerts.md#miruvorbackupmissing
+
+      - alert: MiruvorNodeHangs
+        expr: max by (job, node, kind) (miruvor_findings{kind=~"disk_hung|worker_stuck"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} answers, but makes no progress: {{ $labels.kind }}"
+          runbook_url: docs/reference/alerts.md#miruvornodehangs
+
+      - alert: MiruvorNodeUnstable
+        expr: |
+          max by (job, node, kind) (
+            miruvor_findings{kind=~"node_restarting|node_starved|node_silent|disk_slow"}
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} is unfit to lead: {{ $labels.kind }}"
+          runbook_url: docs/reference/alerts.md#miruvornodeunstable
+
+      - alert: MiruvorBadLink
+        expr: max by (job, node, kind) (miruvor_findings{kind=~"link_.*"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The network of node {{ $labels.node }} has a fault: {{ $labels.kind }}"
+          runbook_url: docs/reference/alerts.md#miruvorbadlink
+
+      - alert: MiruvorWrongClock
+        expr: max by (job, node, kind) (miruvor_findings{kind=~"clock_wrong|clocks_differ"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of node {{ $labels.node }} differs from the others"
+          runbook_url: docs/reference/alerts.md#miruvorwrongclock
+
+      - alert: MiruvorBackupFails
+        expr: max by (job, node, kind) (miruvor_findings{kind=~"backup_stuck|backup_failing"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} can't make backups: {{ $labels.kind }}"
+          runbook_url: docs/reference/alerts.md#miruvorbackupfails
+
+      - alert: MiruvorReplicasDiffer
+        expr: |
+          max by (job) (
+            miruvor_findings{kind=~"replica_differs|replicas_disagree"}
+              or miruvor_replicas_set_aside
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Replicas of a shard differ, or one was set aside"
+          runbook_url: docs/reference/alerts.md#miruvorreplicasdiffer
+
+      - alert: MiruvorComparisonOverdue
+        expr: max by (job, node, kind) (miruvor_findings{kind="comparison_overdue"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replicas of node {{ $labels.node }} are not compared with the others"
+          runbook_url: docs/reference/alerts.md#miruvorcomparisonoverdue

@@ -46,7 +46,7 @@ tests:
       - {series: 'miruvor_alarm{job="kv",instance="n1",node="1",kind="no_space"}', values: "1x60"}
       - {series: 'miruvor_storage_free_bytes{job="kv",instance="n1"}', values: "300000000x60"}
       - {series: 'miruvor_storage_reserve_bytes{job="kv",instance="n1"}', values: "268435456x60"}
-      - {series: 'miruvor_engine_corruptions_total{job="kv",instance="n1"}', values: "1x60"}
+      - {series: 'miruvor_findings{job="kv",instance="n1",kind="file_damaged",node="1"}', values: "1x60"}
       - {series: 'miruvor_log_sync_seconds_bucket{job="kv",instance="n1",le="0.1"}', values: "0+50x60"}
       - {series: 'miruvor_log_sync_seconds_bucket{job="kv",instance="n1",le="0.5"}', values: "0+60x60"}
       - {series: 'miruvor_log_sync_seconds_bucket{job="kv",instance="n1",le="+Inf"}', values: "0+60x60"}

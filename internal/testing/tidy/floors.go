@@ -112,6 +112,7 @@ var floors = map[string]int{
 	"internal/cli/etcdimport":    11, // keys of an etcd into a kv.Store
 	"internal/cli/bench":         10, // load over HTTP
 	"internal/testing/nodetest":  17, // clusters of real processes, killed under load
+	"internal/testing/alerttest": 17, // the alert rules, on the metrics of real faults
 	"internal/testing/costtest":  17, // allocations and messages of a request
 	"internal/testing/etcdtest":  17, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
