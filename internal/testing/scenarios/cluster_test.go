@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
@@ -100,6 +101,18 @@ func (st *cluster) awaitPreferred() {
 		}
 		return true
 	})
+}
+
+// restorePreferred asks for the preferred leaders, as an operator would. By itself, a node that
+// keeps failing gets its leaderships back only after minutes.
+func (st *cluster) restorePreferred() {
+	st.Until("all replicas", 30*time.Second, st.Healthy)
+	for _, s := range st.Shards() {
+		l := st.leader(s.ID)
+		until := l.Now() + wire.Instant(30*time.Second)
+		st.must(l.Replica(s.ID).Members().RequestTransfer(s.Nodes[0], until))
+	}
+	st.awaitPreferred()
 }
 
 func (st *cluster) must(err error) {

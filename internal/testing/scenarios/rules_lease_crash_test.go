@@ -23,7 +23,7 @@ func (st *cluster) eachMessage(scene func(messages int) (enough bool)) {
 				h.Start()
 			}
 		}
-		st.awaitPreferred()
+		st.restorePreferred()
 	}
 	if n < 10 {
 		st.Failf("there were only %d messages", n)
