@@ -121,8 +121,8 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 	for _, rep := range m.absentFirst(now) {
 		switch {
 		case rep.ID == m.id:
-		case m.isReplaced(&rep), m.isLeaving(&rep) && (placed || rep.Learner),
-			m.quarantine.mayRemove(rep):
+		case m.quarantine.mayRemove(rep),
+			m.isReplaced(&rep), m.isLeaving(&rep) && (placed || rep.Learner):
 			if !m.canRemove(now, rep.ID) {
 				continue
 			}
