@@ -12,9 +12,6 @@ const (
 	NodeSilent kv.FindingKind = "node_silent"
 )
 
-// IsMissing reports whether a finding says that its node does not report.
-func IsMissing(f kv.Finding) bool { return f.Kind == NodeDown || f.Kind == NodeSilent }
-
 func findMissing(c *Cluster) (found Findings) {
 	var silent []kv.NodeID
 	for _, r := range c.Reports {
