@@ -10,7 +10,11 @@ import (
 func recorded(err error, d *datadir.Dir, text string, details ...any) error {
 	if err == nil {
 		// A repair that is done must not look as if it had failed.
-		_ = eventlog.Append(d.Events(), d.Desc.Name, text, append(details, event.Repair)...)
+		_ = record(d, text, details...)
 	}
 	return err
+}
+
+func record(d *datadir.Dir, text string, details ...any) error {
+	return eventlog.Append(d.Events(), d.Desc.Name, text, append(details, event.Repair)...)
 }
