@@ -54,4 +54,4 @@ func About[ID ~uint32 | ~uint64](node ID) slog.Attr { return slog.Uint64(AboutKe
 
 // Subject identifies something that several nodes report, or one node again after a restart.
 // Successive events with the same kind, subject, shard, tenant, message and state are listed once.
-func Subject(parts ...any) slog.Attr { return slog.String(SubjectKey, fmt.Sprint(parts)) }
+func Subject(parts ...any) slog.Attr { return slog.String(SubjectKey, fmt.Sprintln(parts...)) }

@@ -151,7 +151,7 @@ func (r *restorer) run() (err error) {
 	if err := r.fill(d); err != nil {
 		return errors.Join(err, d.Clear()) // node.json still refuses other nodes
 	}
-	err := record(d, "restored from a backup", "revision", int64(r.result.Revision),
+	err = record(d, "restored from a backup", "revision", int64(r.result.Revision),
 		event.Subject(r.result.Cluster))
 	if err != nil {
 		return err
