@@ -6,7 +6,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -122,6 +124,13 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 			backups := *st.Backups
 			backups.Problem = hiddenProblem
 			st.Backups = &backups
+		}
+		st.Findings = slices.Clone(st.Findings)
+		for i := range st.Findings {
+			if f := &st.Findings[i]; health.QuotesError(f.Kind) {
+				fault, _, _ := strings.Cut(f.Cause, ": ")
+				f.Cause = fault + ": " + hiddenProblem
+			}
 		}
 	}
 }

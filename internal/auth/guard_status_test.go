@@ -20,6 +20,7 @@ func TestHideKeys(t *testing.T) {
 		backups := &kv.BackupStatus{Problem: `keys from "secret" on`}
 		st := kv.Status{Borders: mapped, Backups: backups}
 		st.Follow = &kv.FollowStatus{Problem: backups.Problem}
+		st.Findings = []kv.Finding{{Kind: "backup_failing", Cause: "on n1: " + backups.Problem}}
 		var start []byte
 		for _, end := range append(bytes.Fields([]byte(test.borders)), nil) {
 			s := kv.ShardStatus{ID: 1, Start: start, End: end, Middle: []byte("secret")}
@@ -39,6 +40,9 @@ func TestHideKeys(t *testing.T) {
 		}
 		if text := fmt.Sprintf("%s", got); text != test.want || !st.HasAllKeys() {
 			t.Errorf("%s are shown as %s, want %s without gaps", test.borders, text, test.want)
+		}
+		if cause := st.Findings[0].Cause; cause != "on n1: "+hiddenProblem {
+			t.Errorf("a finding shows %q", cause)
 		}
 		if st.Borders != nil || st.Backups.Problem == backups.Problem ||
 			st.Follow.Problem == backups.Problem {

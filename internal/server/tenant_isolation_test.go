@@ -51,7 +51,8 @@ var tenantMethods = map[string]string{
 // tenantRoutes matches the HTTP routes that a tenant may call.
 var tenantRoutes = regexp.MustCompile(`^\w+ /(read|write|update|delete)/` +
 	`|^\w+ /v1/(kv|folders|txn|watch|leases|compact|revision|du|history|undo|alarms|auth/token)` +
-	`|^GET /(|openapi.json|v1/(auth|backup|status|cluster|shards|nodes|nodes/\{\w+\}|slow|top))$`)
+	`|^GET /(|openapi.json|v1/(auth|backup|status|cluster|shards|nodes|nodes/\{\w+\}|slow|top))$` +
+	`|^GET /v1/events$`)
 
 // TestTenantIsolation makes every call of every protocol as a tenant. Those that are not listed
 // must be refused. No answer tells of another tenant, and none of these changes. The same holds for

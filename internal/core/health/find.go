@@ -55,3 +55,7 @@ func Merge(answers []kv.StatusAnswer) (found Findings) {
 		return f.Kind == NodeDown && answered[f.Node]
 	}).withoutSymptoms().sorted()
 }
+
+// QuotesError reports whether the causes of a kind end with a colon and an error, which may name
+// keys and tenants.
+func QuotesError(kind kv.FindingKind) bool { return kind == BackupFailing || kind == FileDamaged }
