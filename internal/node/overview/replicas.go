@@ -103,3 +103,16 @@ func (t *View) warnOfTwoNodes() {
 			"majority of two is both. Add a third node.")
 	}
 }
+
+// diagnoseUnproved reports shards of three voters that survive no failure, if nothing else says
+// why. A new replica gets its vote before it has applied the log.
+func (t *View) diagnoseUnproved() {
+	hasFew := slices.ContainsFunc(t.Shards, func(s Shard) bool {
+		voters, _ := s.voters()
+		return voters < 3
+	})
+	if len(t.Troubles) == 0 && t.Survives == 0 && t.IsWhole() && !hasFew {
+		t.report("not all copies are known to be up to date, so no node may fail")
+		t.advise("They catch up by themselves. Stop no node until then.")
+	}
+}

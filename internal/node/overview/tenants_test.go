@@ -16,6 +16,9 @@ func TestThousandTenants(t *testing.T) {
 		survives, brief int
 	}{
 		{func(*kv.Status, []kv.ShardStatus) {}, "[] []", 1, 0},
+		{func(st *kv.Status, tenants []kv.ShardStatus) {
+			tenants[7].Joining = st.Node == 3
+		}, "[not all copies are known to be up to date", 0, 0},
 		{func(_ *kv.Status, tenants []kv.ShardStatus) {
 			tenants[7].NoSpace = true
 		}, "[] [puts are refused for tenant t7:", 1, 1},
@@ -45,7 +48,7 @@ func TestThousandTenants(t *testing.T) {
 		v.KeepTenantsInTrouble(20)
 		got, brief := fmt.Sprint(v.Troubles, v.Warnings), len(v.TenantShards())
 		if !strings.HasPrefix(got, c.want) || v.Survives != c.survives || brief != c.brief ||
-			v.Serves != (c.survives > 0) {
+			v.Serves != (c.survives > 0 || strings.Contains(c.want, "up to date")) {
 			t.Errorf("want %q: got %q, survives %d, lists %d", c.want, got, v.Survives, brief)
 		}
 	}

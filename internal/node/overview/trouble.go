@@ -50,6 +50,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseBackups()
 	t.diagnoseFutureBackup()
 	t.diagnoseCertificates()
+	t.diagnoseUnproved()
 	t.warnOfTwoNodes()
 	t.warnOfLearners()
 }
