@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -18,6 +19,8 @@ type setting struct {
 	ignored atomic.Bool
 	// obeyedAt is the first epoch that the node has seen without writes of its own, or 0.
 	obeyedAt atomic.Uint64
+	// since is when the node began to apply them. Only begin uses it.
+	since time.Time
 }
 
 // note takes note of a record, before that is published.
@@ -46,6 +49,7 @@ func (s *Store) isNew(mode wire.Mode, epoch uint64) bool {
 // begin applies Config.Endpoints whenever the cluster is a primary, until ctx ends. An empty one
 // follows them. For any other, see meeting.decide. It returns kv.ErrInvalid for decideRefuse.
 func (s *Store) begin(ctx context.Context) error {
+	s.setting.since = s.cfg.Runtime.Now()
 	for len(s.cfg.Endpoints) > 0 {
 		err := s.applySetting(ctx)
 		if errors.Is(err, kv.ErrInvalid) && !s.setting.isApplied() {
@@ -115,6 +119,10 @@ func (s *Store) askEndpoints(ctx context.Context, r *record) error {
 	m := s.meet(ctx, r, Address{Endpoints: s.cfg.Endpoints}, isAsked)
 	switch m.decide() {
 	case decideFollow:
+		r, err := s.noteLateWrites(ctx, m)
+		if err != nil {
+			return err
+		}
 		return s.stepDown(ctx, r, m.other.Fence)
 	case decideFence:
 		return s.fenceInDoubt(ctx, m)

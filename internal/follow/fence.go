@@ -153,7 +153,7 @@ func (r *record) draining(f fenceID) record {
 	return record{
 		Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
 		Lifted: r.Lifted, Stays: union(r.Stays, r.Source), IDs: r.IDs,
-		descent: r.descent, Rival: r.Rival,
+		descent: r.descent, Rival: r.Rival, ServedWith: r.ServedWith,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // meet asks a cluster how it is related to this one.
@@ -141,6 +142,29 @@ func (s *Store) checkConfirmed(ctx context.Context, successor Source, r *record)
 		return errUnconfirmed
 	}
 	return err
+}
+
+// noteLateWrites returns the record with ServedWith set, if the cluster took writes between a
+// forced promotion and this start. That compares two clusters' clocks; if they mislead, the keys
+// are still saved.
+func (s *Store) noteLateWrites(ctx context.Context, m *meeting) (*record, error) {
+	next, promoted := *m.record, m.other.PromotedAt
+	if m.isAsked || m.serves || !m.other.Forced || promoted.IsZero() {
+		return &next, nil
+	}
+	hasWritten := func(t *Store) (bool, error) {
+		line, err := timeline.Recorded(ctx, t.Node, 0)
+		return slices.ContainsFunc(line, func(w timeline.Sample) bool {
+			return w.From > promoted.UnixMilli() && w.To < s.setting.since.UnixMilli()
+		}), err
+	}
+	own, err := hasWritten(s)
+	tenants, unread := s.eachTenant(ctx, isInCatalog, hasWritten)
+	if own || len(tenants) > 0 {
+		next.ServedWith = s.cfg.Endpoints
+		return &next, nil
+	}
+	return &next, cmp.Or(err, unread)
 }
 
 // followSuccessor is the step of a fenced cluster that has a source.

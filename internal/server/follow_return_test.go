@@ -170,6 +170,19 @@ func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
 	}
 }
 
+func TestRestartedPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
+	t.Parallel()
+	a, b := switchedPair(t)
+	a.loseTo(b)
+	b.stop()
+	for range 2 { // the first sample of a process does not know when its writes began
+		a.start().put("served")
+		a.stop()
+	}
+	b.start()
+	a.start().awaitDoubt("keeps its keys")
+}
+
 // missSwitch promotes a standby as planned, and stops c with its directory from before that.
 func (c *cluster) missSwitch(to *cluster) {
 	earlier := c.t.TempDir()

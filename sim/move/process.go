@@ -135,8 +135,8 @@ func (p *process) Compact(_ context.Context, rev kv.Revision) (kv.Revision, erro
 
 func (p *process) Alarms(context.Context) ([]kv.Alarm, error) { return nil, nil }
 
-func (p *process) Record(context.Context, kv.RecordName, uint64) (kv.Record, error) {
-	if p.tenants != nil { // they need authentication
+func (p *process) Record(_ context.Context, name kv.RecordName, _ uint64) (kv.Record, error) {
+	if p.tenants != nil && name == kv.RecordAuth { // they need authentication
 		return kv.Record{Version: 1, Data: []byte(`{"enabled":true}`)}, nil
 	}
 	return kv.Record{}, nil
