@@ -24,6 +24,8 @@ type Comparisons struct {
 	// silent has the nodes that have missed a deadline, and not answered since. They are asked,
 	// but not awaited.
 	silent map[kv.NodeID]bool
+	// demandedAt is the start of the last demand, which gives them another chance.
+	demandedAt wire.Instant
 	// excusedAt is when each replica was first seen, or last had nothing to be compared with.
 	excusedAt  map[*replica.Replica]wire.Instant
 	surveyedAt wire.Instant
@@ -224,6 +226,10 @@ func (cs *Comparisons) SetAside(now wire.Instant, job *replica.AsideJob, ok bool
 
 // Demand calls replica.Comparison.Demand of all leaders here.
 func (cs *Comparisons) Demand(now, since wire.Instant) (rounds []DemandedRound) {
+	if since > cs.demandedAt+surveyPause { // its repetitions differ by the latency
+		cs.demandedAt = since
+		clear(cs.silent)
+	}
 	for _, shard := range cs.replicas.order {
 		if r := cs.replicas.byShard[shard]; r.Leading() {
 			round, over := r.Comparison().Demand(now, max(since, 1))
