@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -52,7 +53,12 @@ type Disk struct {
 	Latency time.Duration `json:"latency,omitzero"`
 	// Stalls counts the recent syncs that took StallMin.
 	Stalls int `json:"stalls,omitzero"`
+	// LastStall is how long the last sync took, if there were several stalls.
+	LastStall time.Duration `json:"last,omitzero"`
 }
+
+// delay is how long a write should be expected to wait, at least.
+func (d Disk) delay() time.Duration { return max(d.Waiting, d.LastStall) }
 
 // diskMeter makes the facts of a disk.
 type diskMeter struct{ means, longest window[time.Duration] }
@@ -64,6 +70,9 @@ func (m *diskMeter) round(w Writes, p *pauseMeter) Disk {
 	m.means.push(w.Mean)
 	m.longest.push(w.Longest)
 	d := Disk{Waiting: p.limit(w.Waiting), Stalls: m.longest.repeats(StallMin)}
+	if d.Stalls > 1 {
+		d.LastStall = cmp.Or(m.longest[:]...)
+	}
 	samples := slices.DeleteFunc(slices.Clone(m.means[:sampleRounds]),
 		func(mean time.Duration) bool { return mean == 0 })
 	if slices.Sort(samples); len(samples) >= samplesMin {
@@ -78,14 +87,14 @@ func (d Disk) isPrompt() bool { return d.Waiting < StallMin && d.Stalls == 0 }
 func findHungDisks(c *Cluster) (found Findings) {
 	for r := range c.reporting {
 		for i, d := range r.Facts.Disks {
-			if d.Waiting < c.hungAfter() {
+			if d.delay() < c.hungAfter() {
 				continue
 			}
 			found = append(found, kv.Finding{
 				Kind: DiskHung, Node: r.Node, Severity: kv.SeverityFailed,
-				Unready: c.anotherWorks(r.Node),
+				Unready: c.anotherWorks(r.Node), Widespread: !c.mostWork(),
 				Cause: fmt.Sprintf("the disk of %s hangs: its %s has waited %v for a sync",
-					r.Name, diskNames[i], d.Waiting.Round(time.Second)),
+					r.Name, diskNames[i], d.delay().Round(time.Second)),
 				Remedy: "Stop no other node. Look at the kernel's log and at the volume; if the " +
 					"disk has failed, replace the node.",
 			})
@@ -99,7 +108,7 @@ func findSlowDisks(c *Cluster) (found Findings) {
 		for i, d := range r.Facts.Disks {
 			var how string
 			switch {
-			case d.Waiting >= c.hungAfter():
+			case d.delay() >= c.hungAfter():
 				continue
 			case d.Latency >= c.slowLatency(i):
 				how = fmt.Sprintf("a sync of its %s takes %v", diskNames[i],
@@ -110,8 +119,12 @@ func findSlowDisks(c *Cluster) (found Findings) {
 			default:
 				continue
 			}
+			severity := kv.SeverityDegraded
+			if 2*d.LastStall >= c.hungAfter() { // a write may wait for two syncs
+				severity = kv.SeverityFailed
+			}
 			found = append(found, kv.Finding{
-				Kind: DiskSlow, Node: r.Node, Severity: kv.SeverityDegraded,
+				Kind: DiskSlow, Node: r.Node, Severity: severity, Widespread: !c.mostWork(),
 				Cause:  fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
 				Remedy: "Look for other programs that use it, a limit of the volume, or a defect.",
 			})
@@ -137,10 +150,24 @@ func (c *Cluster) hungAfter() time.Duration { return max(4*time.Second, 2*c.Elec
 // anotherWorks reports whether clients would be better off with another node.
 func (c *Cluster) anotherWorks(node kv.NodeID) bool {
 	for r := range c.reporting {
-		if f := r.Facts; r.Node != node && f.Stuck < StallMin &&
-			f.Disks[LogDisk].isPrompt() && f.Disks[EngineDisk].isPrompt() {
+		if r.Node != node && r.Facts.isPrompt() {
 			return true
 		}
 	}
 	return false
+}
+
+// mostWork reports whether a majority could save its votes in time.
+func (c *Cluster) mostWork() bool {
+	working := 0
+	for _, r := range c.Reports {
+		if !r.Missing && (r.Facts == nil || r.Facts.isPrompt()) {
+			working++
+		}
+	}
+	return 2*working > len(c.Reports)
+}
+
+func (f *Facts) isPrompt() bool {
+	return f.Stuck < StallMin && f.Disks[LogDisk].isPrompt() && f.Disks[EngineDisk].isPrompt()
 }

@@ -43,7 +43,7 @@ func (fs Findings) Linked(nodes []kv.NodeID) []kv.NodeID {
 // MayLead reports whether a node should be given leaderships and replicas.
 func (fs Findings) MayLead(node kv.NodeID) bool {
 	return !fs.any(node, func(f kv.Finding) bool {
-		return f.Severity != kv.SeverityWarning && f.Peer == 0 && f.Shard == nil
+		return f.Severity != kv.SeverityWarning && f.Peer == 0 && f.Shard == nil && !f.Widespread
 	})
 }
 

@@ -74,7 +74,7 @@ func TestPauseIsNoFaultOfDiskOrPeer(t *testing.T) {
 
 func TestFactsFitIntoAPacket(t *testing.T) {
 	const peers = 8
-	disk := Disk{time.Hour, time.Second, windowRounds}
+	disk := Disk{time.Hour, time.Second, windowRounds, time.Second}
 	data, err := json.Marshal(Facts{
 		Started: 1 << 60, Wall: 1 << 60, Disks: [diskCount]Disk{disk, disk},
 		Hears: make([]kv.NodeID, peers),

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -380,7 +381,8 @@ func (t *View) shardsWithoutSpace(n *Node) (shards []kv.ShardID) {
 func (t *View) diagnoseDisks() {
 	for _, n := range t.Nodes {
 		s := n.Storage
-		if s != nil && s.Slow && t.Findings.MayLead(n.ID) { // an earlier release
+		isNamed := t.Findings.Has(n.ID, health.DiskSlow) || t.Findings.Has(n.ID, health.DiskHung)
+		if s != nil && s.Slow && !isNamed { // an earlier release
 			t.report("the disk of %s is slow, and writes wait for it: look for other programs "+
 				"that use it, or for a failing disk", n.Name)
 		}

@@ -1,0 +1,38 @@
+package health
+
+import (
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// diskAfter returns the facts just after the last of some syncs.
+func diskAfter(syncs int, each time.Duration) *Facts {
+	meter, facts := diskMeter{}, &Facts{}
+	for range syncs {
+		facts.Disks[LogDisk] = meter.round(Writes{Mean: each, Longest: each}, &pauseMeter{})
+	}
+	return facts
+}
+
+func TestLongSyncs(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, others   *Facts
+		kind          kv.FindingKind
+		leads, counts bool
+	}{
+		"alone":             {diskAfter(3, StallMin), &Facts{}, DiskSlow, false, true},
+		"first in a spell":  {diskAfter(3, StallMin), diskAfter(1, StallMin), DiskSlow, true, true},
+		"too slow to serve": {diskAfter(3, 3*time.Second), &Facts{}, DiskSlow, false, false},
+		"between two hangs": {diskAfter(2, 6*time.Second), &Facts{}, DiskHung, false, false},
+	} {
+		found := Find(&Cluster{Self: 1, Reports: []Report{
+			{Node: 1, Facts: c.own}, {Node: 2, Facts: c.others}, {Node: 3, Facts: c.others},
+		}})
+		if !found.Has(1, c.kind) || found.MayLead(1) != c.leads ||
+			found.CountsForQuorum(1, kv.SystemShard) != c.counts {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}
