@@ -14,11 +14,11 @@ func TestFollowPrintsEachEventOnce(t *testing.T) {
 		for _, id := range poll[0] {
 			all = append(all, eventlog.Event{ID: string(id)})
 		}
-		got := ""
+		var got []byte
 		for _, e := range p.news(all, 2, time.Time{}) {
-			got += e.ID
+			got = append(got, e.ID...)
 		}
-		if got != poll[1] {
+		if string(got) != poll[1] {
 			t.Errorf("of %q it prints %q, want %q", poll[0], got, poll[1])
 		}
 	}
