@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"flag"
+	"runtime/debug"
 	"testing"
 	"testing/cryptotest"
 	"time"
@@ -30,6 +31,7 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	debug.SetGCPercent(800) // as for the processes of a campaign
 	mutanttest.Main(m, *mutantFlag != "" && !*soundFlag)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,11 @@ var (
 	seedsFlag = flag.Uint64("seeds", 0, "how many seeds; with 1, the story is printed")
 	untilFlag = flag.String("until", "", "stop at the first failure that matches this pattern")
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is small, and collecting it took a fifth of the time
+	m.Run()
+}
 
 func run(t *testing.T, simulation func(uint64) Result, seed uint64) Result {
 	cryptotest.SetGlobalRandom(t, seed)
