@@ -98,11 +98,11 @@ func TestClockJumps(t *testing.T) {
 
 func TestClockFindingIsSteady(t *testing.T) {
 	var r clockRig
-	for i, step := range []struct{ trip, aheadMs time.Duration }{
+	for i, step := range []struct{ trip, ahead time.Duration }{
 		{0, 1050}, {3 * time.Second, 1050}, {0, 950}, {0, 0},
 	} {
-		found := r.rounds(step.trip, 0, 0, step.aheadMs*time.Millisecond)
-		if (found == "") != (step.aheadMs == 0) {
+		found := r.rounds(step.trip, 0, 0, step.ahead*time.Millisecond)
+		if (found == "") != (step.ahead == 0) {
 			t.Errorf("step %d: %q", i, found)
 		}
 	}
