@@ -127,7 +127,7 @@ var hunters = map[string]string{
 
 // huntFrom has the first seeds for bugs that few seeds find.
 var huntFrom = map[string]int{
-	"oracle-ignores-fence": 360, "fence-stays": 32, "hosting-fence-does-not-wait": 32,
+	"oracle-ignores-fence": 566, "fence-stays": 32, "hosting-fence-does-not-wait": 32,
 	"hosting-last-leases-are-missed": 14, "hosting-restore-undoes-limits": 8,
 	"hosting-recovery-keeps-stale-map": 31, "hosting-recovery-abandons-jobs": 13,
 	"hosting-recovery-undoes-claim": 13, "hosting-recovery-takes-unfilled-shard": 35,
