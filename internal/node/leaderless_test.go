@@ -29,6 +29,10 @@ func TestALeaderlessNodeSaysSo(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	// The read outlasts the first dials. A write that meets their failure has an unknown outcome.
+	if _, err := c.nodes[0].Range(ctx, kv.RangeRequest{}); err == nil {
+		t.Error("a read succeeds")
+	}
 	_, err := kv.Put(ctx, c.nodes[0], kv.PutRequest{Key: []byte("k")})
 	if !errors.Is(err, kv.ErrNoLeader) {
 		t.Errorf("put: %v", err)
