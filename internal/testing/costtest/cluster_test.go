@@ -75,8 +75,15 @@ func (c *cluster) listen() string {
 }
 
 func (c *cluster) dial(ctx context.Context, address string) (net.Conn, error) {
-	return c.listeners[address].DialContext(ctx)
+	conn, err := c.listeners[address].DialContext(ctx)
+	return untimedConn{conn}, err
 }
+
+// untimedConn makes no timer for each write. While time stands still, the runtime keeps them all,
+// and the growth of its heap of timers would count as the cost of some request.
+type untimedConn struct{ net.Conn }
+
+func (untimedConn) SetWriteDeadline(time.Time) error { return nil }
 
 // dialFollower connects to a server that does not lead the shard of keys.
 func (c *cluster) dialFollower() *grpc.ClientConn {
