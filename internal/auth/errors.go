@@ -2,11 +2,18 @@ package auth
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-func noUser(name string) error { return kv.Because(ErrUserNotFound, "there is no user %q", name) }
+// noUser leaves out what follows a colon: user add takes a password there, and errors are recorded.
+func noUser(name string) error {
+	if user, _, cut := strings.Cut(name, ":"); cut {
+		name = user + ":…"
+	}
+	return kv.Because(ErrUserNotFound, "there is no user %q", name)
+}
 
 func noRole(name string) error { return kv.Because(ErrRoleNotFound, "there is no role %q", name) }
 
