@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -51,13 +53,16 @@ var grayFailures = []grayFailure{
 			name: "long packets are lost", of: []victim{{node: node}}, in: true, out: true,
 			condition: netlab.Condition{MTU: shortPacketBytes},
 		}
-	}, "loses long packets", "loses long packets"}, // node_silent if not even short probes pass
+	}, "link_mtu", "link_mtu begins"},
 	{"wrong-clock", func(node int) fault {
 		return wrongDate{node}
 	}, "clock_wrong", "clock_wrong begins"},
 	{"reverted", func(node int) fault {
 		return reverted{node}
-	}, "node_down", "lacks entries that this node has acknowledged"},
+	}, "lacks writes that it has acknowledged", "lacks entries that this node has acknowledged"},
+	{"others-reverted", func(node int) fault {
+		return othersReverted{node}
+	}, replicaDiffers, "majority is set aside"},
 	{"changed-value", func(node int) fault {
 		return changedValue{node}
 	}, replicaDiffers, "majority is set aside"},
@@ -71,7 +76,7 @@ func (g *grayFailure) checkStatus(v *overview.View, faulty string) error {
 	}
 	node := &v.Nodes[at]
 	named := g.finding == replicaDiffers && node.Storage != nil &&
-		node.Storage.SetAside.Replicas > 0
+		node.Storage.SetAside != kv.SetAside{}
 	for _, f := range v.Findings {
 		if f.Node != node.ID && f.Peer != node.ID {
 			return fmt.Errorf("status blames a sound node: %s", f.Cause)
@@ -131,21 +136,66 @@ type reverted struct{ node int }
 func (r reverted) String() string { return fmt.Sprintf("n%d is reverted to a snapshot", r.node+1) }
 
 func (r reverted) begin(ctx context.Context, a *faultyCluster) error {
-	old := a.nodes[r.node].dir + ".snapshot"
-	snapshot := func(p *process) error { return os.CopyFS(old, os.DirFS(p.dir)) }
-	err := a.whileStopped(r.node, snapshot)
+	err := a.whileStopped(r.node, (*process).takeSnapshot)
 	if err := errors.Join(err, a.plant(ctx, r.node, "after the snapshot")); err != nil {
 		return err
 	}
 	return a.whileStopped(r.node, func(p *process) error {
 		p.ExpectExit(true)
-		return errors.Join(p.deleteDirectory(), os.CopyFS(p.dir, os.DirFS(old)), os.RemoveAll(old))
+		return p.revert()
 	})
+}
+
+func (p *process) takeSnapshot() error { return os.CopyFS(p.dir+".snapshot", os.DirFS(p.dir)) }
+
+func (p *process) revert() error {
+	old := p.dir + ".snapshot"
+	return errors.Join(p.deleteDirectory(), os.CopyFS(p.dir, os.DirFS(old)), os.RemoveAll(old))
 }
 
 func (r reverted) end(ctx context.Context, a *faultyCluster) error {
 	defer a.nodes[r.node].ExpectExit(false)
 	return errors.Join(wipe(r).begin(ctx, a), wipe(r).end(ctx, a))
+}
+
+// othersReverted lets all other nodes go on from old copies, before a node returns.
+type othersReverted struct{ node int }
+
+func (r othersReverted) String() string {
+	return fmt.Sprintf("all but n%d are reverted to snapshots", r.node+1)
+}
+
+func (r othersReverted) begin(ctx context.Context, a *faultyCluster) error {
+	err := r.restartOthers(a, (*process).takeSnapshot)
+	if err := errors.Join(err, a.plant(ctx, r.node, "after the snapshots")); err != nil {
+		return err
+	}
+	return a.whileStopped(r.node, func(*process) error {
+		return errors.Join(r.restartOthers(a, (*process).revert), insist(ctx, func() error {
+			return a.put(ctx, plantedKey, []byte("after the revert"))
+		}))
+	})
+}
+
+func (r othersReverted) restartOthers(a *faultyCluster, change func(*process) error) (err error) {
+	for i, p := range a.nodes {
+		if i != r.node {
+			p.Kill()
+		}
+	}
+	for i, p := range a.nodes {
+		if i != r.node {
+			err = errors.Join(err, change(p), a.restart(i, 0))
+		}
+	}
+	return err
+}
+
+// end deletes what was set aside, so that it can't count for a later fault.
+func (r othersReverted) end(_ context.Context, a *faultyCluster) error {
+	p := a.nodes[r.node]
+	return errors.Join(os.RemoveAll(filepath.Join(p.dir, datadir.AsideDir)),
+		os.RemoveAll(filepath.Join(p.dir, aside.Folder)))
 }
 
 // changedValue changes a value through a node's storage engine, so that all checksums are right.

@@ -2,9 +2,11 @@ package sim
 
 import (
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -126,6 +128,29 @@ func (m *monitor) takes(from kv.NodeID, msg *wire.Message) bool {
 		return false
 	}
 	return true
+}
+
+// stopForOldCopy is deferred by a thread. It ends a node whose replica has found signs of an old
+// copy, and tells the peers that it reaches. Any other panic goes on.
+func (m *monitor) stopForOldCopy() {
+	n, reason := m.node, recover()
+	f := health.Failure{Node: n.id, Started: m.core.Facts().Started}
+	switch err, _ := reason.(error); {
+	case reason == nil:
+		return
+	case errors.Is(err, replica.ErrOldCopy):
+		f.Reason = health.OldCopy
+	case errors.Is(err, replica.ErrDiverged):
+		f.Reason = health.OtherHistory
+	default:
+		panic(reason)
+	}
+	for _, id := range n.c.order {
+		if peer := n.c.nodes[id]; peer.serves() && !n.c.driven.cut[link{n.id, id}] {
+			peer.monitor.core.Failed(f)
+		}
+	}
+	n.crash(100)
 }
 
 // Status returns the part of a node's status that says what works. The node must serve, in a

@@ -101,11 +101,7 @@ func (s *stream) readSpan(span engine.Span) error {
 
 // restore hands all pairs to the receiver's worker.
 func (s *stream) restore(now wire.Instant, t *thread) {
-	spans, err := worker.SnapshotSpans(t.node.engine, &s.head)
-	if err != nil {
-		s.c.failf("snapshot descriptor: %v", err)
-	}
-	in, err := t.node.engine.NewIngest(spans)
+	in, spans, err := worker.NewIngest(t.node.engine, &s.head)
 	if err != nil {
 		s.c.failf("begin an ingest: %v", err)
 	}

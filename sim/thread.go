@@ -58,6 +58,9 @@ func (t *thread) wake(d time.Duration) {
 }
 
 func (t *thread) run() {
+	if m := t.node.monitor; m != nil {
+		defer m.stopForOldCopy()
+	}
 	t.scheduled = false
 	if held := t.held; held != nil {
 		t.held = nil

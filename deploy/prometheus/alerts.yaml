@@ -229,7 +229,7 @@ groups:
       - alert: MiruvorReplicasDiffer
         expr: |
           max by (job) (
-            miruvor_findings{kind=~"replica_differs|replicas_disagree"}
+            miruvor_findings{kind=~"replica_differs|replicas_disagree|histories_mixed"}
               or miruvor_replicas_set_aside
           ) > 0
         labels: {severity: critical}

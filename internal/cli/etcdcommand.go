@@ -160,6 +160,7 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
 	c.StrictReconfig = values.Get("strict-reconfig-check") == "true"
 	c.ReusePort = values.Get("socket-reuse-port") == "true"
 	c.DialFromPeer = values.Gate("SetMemberLocalAddr")
+	c.CompareAtStart = values.Gate("InitialCorruptCheck")
 	c.NoGateway, c.LearnersMax = values.Get("enable-grpc-gateway") == "false", t.LearnersMax
 	c.MemberURLs, c.Discovers, e.start.discovery = t.Members, t.Discovery != nil, t.Discovery
 	c.Sites.Origins = notation.List(values["cors"])

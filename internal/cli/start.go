@@ -131,11 +131,16 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	if s.settings.Config.Pprof {
 		o.Profiles = process.Profiles()
 	}
-	if o.Listeners, err = server.Listen(c); err != nil {
-		return err
+	for err = errStartAgain; errors.Is(err, errStartAgain); {
+		if o.Listeners, err = server.Listen(c); err == nil {
+			err = s.serve(cmd.Context(), c, o)
+		}
 	}
-	return adviseRebuild(s.serve(cmd.Context(), c, o), c.Node.Dir)
+	return adviseRebuild(err, c.Node.Dir)
 }
+
+// errStartAgain means that the server has stopped for its rebuild.
+var errStartAgain = errors.New("the node is being rebuilt")
 
 // serve runs the server until ctx ends, and reports each of its states to the log and to systemd.
 func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.Options) error {
@@ -175,6 +180,13 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 		err = nil
 	case server.WouldRejoin(c, err):
 		return errors.Join(srv.Stop(context.Background()), stayRemoved())
+	}
+	if peers := srv.OutvotedBy(ctx); peers != nil {
+		err = errors.Join(err, srv.Stop(context.Background()))
+		if failure := server.PrepareRebuild(c, peers); failure != nil {
+			return errors.Join(err, failure)
+		}
+		return errStartAgain
 	}
 	say("stopping", "")
 	systemd.NotifyStopping()

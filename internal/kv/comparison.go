@@ -13,4 +13,6 @@ type Comparison struct {
 type SetAside struct {
 	Replicas int    `json:"replicas"`
 	Folder   string `json:"folder"`
+	// Directory is the last whole data directory that was set aside for its history, if any.
+	Directory string `json:"directory,omitempty"`
 }

@@ -19,7 +19,9 @@ const (
 	// compareTopic demands that a node checks all that it has not checked for some time. The query
 	// is that duration, so nodes keep nothing about a command. The answer is a compareProgress.
 	compareTopic = "compare"
-	comparePause = 200 * time.Millisecond
+	// replicasTopic is the same without the files.
+	replicasTopic = "compare-replicas"
+	comparePause  = 200 * time.Millisecond
 	// compareStall is how long Compare waits without any progress.
 	compareStall = 20 * timing.Commit
 )
@@ -41,7 +43,7 @@ type shardProgress struct {
 }
 
 // answerDemand must not wait for the workers, so it returns their answers to the demand before.
-func (c *comparer) answerDemand(query []byte) []byte {
+func (c *comparer) answerDemand(query []byte, withFiles bool) []byte {
 	age, _ := time.ParseDuration(string(query))
 	since := max(c.cfg.hooks.clock()-wire.Instant(age), 1)
 	for _, t := range c.threads.get() {
@@ -53,7 +55,8 @@ func (c *comparer) answerDemand(query []byte) []byte {
 		}})
 	}
 	p := compareProgress{
-		Shards: map[kv.ShardID]shardProgress{}, Scrubbed: c.scrubber.Demand(time.Now().Add(-age)),
+		Shards:        map[kv.ShardID]shardProgress{},
+		Scrubbed:      !withFiles || c.scrubber.Demand(time.Now().Add(-age)),
 		ScrubbedBytes: c.scrubber.Bytes(), Damage: c.dataFacts().Damage,
 	}
 	c.mu.Lock()
@@ -75,17 +78,35 @@ func (n *Node) Compare(ctx context.Context, progress func(done, all int)) (kv.Co
 	if err := n.Support().Check(feature.Comparisons); err != nil {
 		return kv.Comparison{}, kv.Because(kv.ErrInvalid, "%v", err)
 	}
-	run := compareRun{node: n, shards: map[kv.ShardID]shardProgress{}}
-	run.nodes = map[kv.NodeID]compareProgress{}
-	began := time.Now()
+	return (&compareRun{node: n, topic: compareTopic}).do(ctx, progress)
+}
+
+// compareAtStart keeps the node unready until its replicas have caught up and were compared.
+func (n *Node) compareAtStart() {
+	defer n.comparer.unchecked.Store(false)
+	caughtUp := poll(n.stopping, pollPause, func() bool {
+		st, err := n.Status(n.stopping)
+		return err == nil && st.Waiting == waitingForComparison
+	})
+	if caughtUp && n.Support().Has(feature.Comparisons) {
+		// A replica that differs is quarantined by the end, and the findings report it.
+		_, _ = (&compareRun{node: n, topic: replicasTopic}).do(n.stopping, func(int, int) {})
+	}
+}
+
+const waitingForComparison = "the comparison of its replicas with the others"
+
+func (r *compareRun) do(ctx context.Context, progress func(done, all int)) (kv.Comparison, error) {
+	r.shards, r.nodes = map[kv.ShardID]shardProgress{}, map[kv.NodeID]compareProgress{}
+	n, began := r.node, time.Now()
 	for moved := began; sleep(ctx, comparePause); {
-		for _, a := range n.AskAll(ctx, compareTopic, []byte(time.Since(began).String())) {
+		for _, a := range n.AskAll(ctx, r.topic, []byte(time.Since(began).String())) {
 			var p compareProgress
-			if a.Err == nil && json.Unmarshal(a.Data, &p) == nil && run.add(a.Node, p) {
+			if a.Err == nil && json.Unmarshal(a.Data, &p) == nil && r.add(a.Node, p) {
 				moved = time.Now()
 			}
 		}
-		result, shardsLeft, nodesLeft := run.result()
+		result, shardsLeft, nodesLeft := r.result()
 		progress(result.Shards-shardsLeft, result.Shards)
 		if shardsLeft+nodesLeft == 0 || time.Since(moved) > n.cfg.Timers.Duration(compareStall) {
 			return result, nil
@@ -97,6 +118,7 @@ func (n *Node) Compare(ctx context.Context, progress func(done, all int)) (kv.Co
 // compareRun collects the answers for one call of Compare.
 type compareRun struct {
 	node   *Node
+	topic  string
 	shards map[kv.ShardID]shardProgress
 	nodes  map[kv.NodeID]compareProgress
 }

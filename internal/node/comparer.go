@@ -30,14 +30,16 @@ type comparer struct {
 	raiseAlarm  func(context.Context, kv.Alarm) (changed bool, err error)
 	scrubber    scrub.Scrubber
 	hashedBytes atomic.Int64
-	// files counts the replicas that are set aside. saving has a token while one is written.
-	files  atomic.Int64
+	// unchecked is true until the comparison of Config.CompareAtStart has ended.
+	unchecked atomic.Bool
+	// saving has a token while a replica is set aside.
 	saving chan struct{}
 
 	mu sync.Mutex
 	// budget paces the regular hashes for all leaders together.
 	budget pace.Budget
 	facts  health.DataFacts
+	kept   kv.SetAside
 	// unsaved has why replicas are not set aside. saved has those that are, until their rebuild.
 	unsaved map[kv.ShardID]error
 	saved   map[kv.ShardID]kv.ReplicaID
@@ -129,16 +131,15 @@ func (c *comparer) run() {
 	s.Interval, s.Pause = c.cfg.CompareInterval, c.pause
 	c.running.Go(func() { s.Run(c.stopping) })
 	for sleep(c.stopping, time.Second) {
-		facts := c.survey()
+		facts, kept := c.survey(), aside.Status(c.dir)
 		c.mu.Lock()
 		for _, shard := range facts.Quarantined {
 			if err := c.unsaved[shard]; err != nil {
 				facts.Unsaved = brief(err)
 			}
 		}
-		c.facts = facts
+		c.facts, c.kept = facts, kept
 		c.mu.Unlock()
-		c.files.Store(int64(len(aside.List(c.dir))))
 		for _, d := range facts.Disputes {
 			c.raise(d.Nodes)
 		}
@@ -198,14 +199,17 @@ func brief(err error) string {
 }
 
 func (c *comparer) setAsideStatus() kv.SetAside {
-	if files := c.files.Load(); files > 0 {
-		return kv.SetAside{Replicas: int(files), Folder: c.dir.Join(aside.Folder)}
-	}
-	return kv.SetAside{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.kept
 }
 
 func (s sink) comparisons(c *comparer) {
 	s.put(comparedBytes, float64(c.hashedBytes.Load()))
 	s.put(scrubbedBytes, float64(c.scrubber.Bytes()))
-	s.put(replicasSetAside, float64(c.files.Load()))
+	kept := c.setAsideStatus()
+	if kept.Directory != "" {
+		kept.Replicas++
+	}
+	s.put(replicasSetAside, float64(kept.Replicas))
 }

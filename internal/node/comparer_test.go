@@ -79,6 +79,27 @@ func TestCompareRebuildsOrRaisesAlarm(t *testing.T) {
 	})
 }
 
+// With etcd's InitialCorruptCheck, a node that is ready never serves the changed value.
+func TestCompareAtStart(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS, CompareAtStart: true})
+	c.awaitAll()
+	rev := c.put(0, "a", "right")
+	c.awaitApplied()
+	c.changeValue(2, "a", rev, "wrong")
+	c.stop(2)
+	c.start(2)
+	c.awaitReady(2)
+	c.await("a local read", func() error {
+		local := kv.RangeRequest{Range: kv.PointRange([]byte("a")), Serializable: true}
+		got, err := c.nodes[2].Range(t.Context(), local)
+		if err == nil && string(got.KVs[0].Value) != "right" {
+			t.Errorf("it serves %q", got.KVs[0].Value)
+		}
+		return err
+	})
+}
+
 func gunzip(t *testing.T, path string) string {
 	t.Helper()
 	data, _ := os.ReadFile(path)

@@ -156,6 +156,8 @@ type Config struct {
 	// CompareInterval is the time between two comparisons of a shard's replicas, and between two
 	// reads of all files. 0 is CompareIntervalDefault.
 	CompareInterval time.Duration
+	// CompareAtStart keeps a restarted node unready until its replicas are compared.
+	CompareAtStart bool
 	// Zone is the node's zone, or "". The replicas of a shard are spread over zones.
 	Zone string
 	// AvoidLeading has other nodes lead the shards of this one, if they can.

@@ -53,6 +53,7 @@ func (n *Node) OnFindings(f func(begun, ended health.Findings)) {
 func (m *monitor) open() {
 	m.core = health.NewMonitor(m.node.cfg.hooks.clock(), m.node.self.ID)
 	m.node.Answer(healthTopic, m.answer)
+	m.node.Answer(failureTopic, m.takeFailure)
 }
 
 // facts returns what the node reports now.
@@ -105,7 +106,9 @@ func (m *monitor) measure() *health.Measured {
 	in.Disks[health.LogDisk] = n.disks.log.measure(log)
 	in.Disks[health.EngineDisk] = n.disks.engine.measure(health.Writes{})
 	for _, t := range n.threads.get() {
-		in.Stuck = max(in.Stuck, t.sincePass())
+		if n.cause.Load() == nil { // else the workers may have ended
+			in.Stuck = max(in.Stuck, t.sincePass())
+		}
 	}
 	return in
 }

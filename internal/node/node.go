@@ -166,7 +166,8 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.Answer(restoredTopic, n.answerRestored)
 	n.OnFindings(n.logFindings)
 	n.Answer(tenantsTopic, n.answerTenants)
-	n.Answer(compareTopic, n.comparer.answerDemand)
+	n.Answer(compareTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, true) })
+	n.Answer(replicasTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, false) })
 	n.monitor.open()
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,
@@ -199,6 +200,16 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		n.former.isNew = joined.New
 		n.mapKeeper.noteAnnounced() // it has told its address, and must not undo a move
 	}
+	n.run()
+	return nil
+}
+
+// run starts the goroutines of an open node.
+func (n *Node) run() {
+	if n.cfg.CompareAtStart && n.membership.restarted && len(n.nodes()) > 1 {
+		n.comparer.unchecked.Store(true)
+		n.running.Go(n.compareAtStart)
+	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
@@ -219,5 +230,4 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
-	return nil
 }

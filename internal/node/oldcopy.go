@@ -1,10 +1,15 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/event"
+	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
@@ -22,13 +27,58 @@ func (t *thread) stopForOldCopy() {
 			"a copy from the others; if most nodes have old copies, first see %s",
 			err, t.node.dir.Path, datadir.OldCopiesPage))
 	case errors.Is(err, replica.ErrDiverged):
-		t.node.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
-			"copy of its directory, or lost power with durability os. %s may have writes that "+
-			"the others lack: keep it, and see %s", err, t.node.dir.Path, datadir.TwoHistoriesPage),
-			t.node.dir.MarkDiverged("")))
+		t.node.failForHistory(err)
 	default:
 		panic(reason)
 	}
 	t.inbox.close()
 	t.refuseAll()
+}
+
+// failForHistory ends all workers, since each may have a part of the other history.
+func (r *resources) failForHistory(cause error) {
+	r.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
+		"copy of its directory, or lost power with durability os. %s may have writes that "+
+		"the others lack: keep it, and see %s", cause, r.dir.Path, datadir.TwoHistoriesPage),
+		r.dir.MarkDiverged("")))
+	for _, t := range r.threads.get() {
+		t.inbox.close()
+	}
+}
+
+// outvoteTimeout is enough for the other nodes to elect leaders for all shards of this one.
+const outvoteTimeout = 10 * timing.Commit
+
+// OutvotedBy is for a node that has failed, before Stop. If it has another history than a majority
+// that works without it, and room for a second directory, it returns their peer addresses. The
+// caller may then set the directory aside, and join them. Otherwise it returns nil.
+func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
+	cause := n.cause.Load()
+	if cause == nil || !errors.Is(*cause, replica.ErrDiverged) ||
+		n.cfg.Durability == DurabilityMemory {
+		return nil
+	}
+	n.monitor.announce(*cause)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timers.Duration(outvoteTimeout))
+	defer cancel()
+	err := aside.CheckRoomForDirectory(n.dir, n.space.storage().InUseBytes)
+	if err == nil {
+		poll(ctx, comparePause, func() bool {
+			answers, _ := n.askAll(n.stopping) // the error is this node's own
+			err = placement.NewReports(answers[1:]).MayRebuild(n.shards.Map(), n.self.ID)
+			return err == nil
+		})
+	}
+	if err != nil {
+		n.log.Error("a node with another history is not rebuilt", event.Repair, "reason", err)
+		return nil
+	}
+	n.log.Warn("a node whose history differs from the majority is set aside", event.Repair,
+		"in", n.dir.Path)
+	for _, p := range n.transport.Peers() {
+		if p.Connected {
+			peers = append(peers, p.Node.Peer)
+		}
+	}
+	return peers
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -58,6 +59,9 @@ func TestOldCopyFailsWithAdvice(t *testing.T) {
 	c.start(2)
 	c.awaitFailure(2, replica.ErrOldCopy, "miruvor rebuild "+old)
 	c.put(0, "after", "1")
+	c.awaitThat("the finding", func() bool {
+		return c.nodes[0].Findings().Has(3, health.NodeFailed)
+	})
 }
 
 // TestOtherHistoryFailsWithAdvice: two nodes go on from old copies, then the third comes back.
@@ -83,7 +87,7 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 	c.awaitReady(0)
 	c.put(0, "other", "1")
 	c.start(2)
-	// Which side stops depends on who has the higher term.
+	// If an election is under way, either side may get the majority of a shard.
 	var err error
 	failed := 0
 	select {

@@ -152,10 +152,6 @@ func (d *snapshotSender) receive(
 		return offer
 	}
 	defer d.measured.beginSnapshot()()
-	spans, err := worker.SnapshotSpans(d.engine, h)
-	if err != nil {
-		return err
-	}
 	_, replaces, err := replica.Keys(d.engine, h.Shard)
 	if err != nil {
 		return err
@@ -163,7 +159,13 @@ func (d *snapshotSender) receive(
 	if pairs, err = d.room.admit(h.Shard, replaces, pairs); err != nil {
 		return err
 	}
-	in, err := collect(d.engine, h, spans, pairs)
+	in, spans, err := worker.NewIngest(d.engine, h)
+	if err == nil {
+		err = collect(in, h.Shard, pairs)
+	}
+	if errors.Is(err, replica.ErrDiverged) {
+		d.failForHistory(err)
+	}
 	if errors.Is(err, kv.ErrNoSpace) {
 		d.log.Warn("has no room for a copy of a shard, which is stored beside any old one first: "+
 			"enlarge the disk, or drain the node", "shard", h.Shard)
@@ -186,27 +188,21 @@ func (d *snapshotSender) receive(
 	return restored
 }
 
-// collect adds the pairs of a snapshot to an ingest of the engine.
-func collect(
-	e engine.Engine, h *wire.SnapshotHeader, spans []engine.Span,
-	pairs iter.Seq2[transport.Pair, error],
-) (engine.Ingest, error) {
-	in, err := e.NewIngest(spans)
-	if err != nil {
-		return nil, err
+// collect adds the pairs of a snapshot to an ingest, which it aborts after an error.
+func collect(in engine.Ingest, shard kv.ShardID, pairs iter.Seq2[transport.Pair, error]) error {
+	abort := func(err error) error {
+		return errors.Join(fmt.Errorf("snapshot of shard %v: %w", shard, err), in.Abort())
 	}
 	for p, err := range pairs {
 		if err == nil {
 			err = in.Add(p.Key, p.Value)
 		}
 		if err != nil {
-			err = fmt.Errorf("snapshot of shard %v: %w", h.Shard, err)
-			return nil, errors.Join(err, in.Abort())
+			return abort(err)
 		}
 	}
 	if err := in.Finish(); err != nil { // here, since the log of all shards waits for Commit
-		err = fmt.Errorf("snapshot of shard %v: %w", h.Shard, err)
-		return nil, errors.Join(err, in.Abort())
+		return abort(err)
 	}
-	return in, nil
+	return nil
 }

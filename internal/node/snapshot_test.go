@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -131,7 +130,10 @@ func TestSnapshotThatCannotBeFinished(t *testing.T) {
 		fails.Store(yield(transport.Pair{Key: []byte("a"), Value: make([]byte, 1<<20)}, nil))
 	}
 	spans := []engine.Span{{Start: []byte("a"), End: []byte("b")}}
-	_, err = collect(e, &wire.SnapshotHeader{Shard: 7}, spans, pairs)
+	in, err := e.NewIngest(spans)
+	if err == nil {
+		err = collect(in, 7, pairs)
+	}
 	if !fails.Load() || !errors.Is(err, errorfs.ErrInjected) ||
 		!strings.Contains(err.Error(), "shard s7") {
 		t.Errorf("the error is %v", err)

@@ -68,6 +68,9 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	if st.Waiting == "" && n.widening.Load() {
 		st.Waiting = "all members of the new cluster to get their replicas"
 	}
+	if st.Waiting == "" && n.comparer.unchecked.Load() {
+		st.Waiting, st.Joining = waitingForComparison, true
+	}
 	addFindings(&st, n.Findings())
 	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
@@ -172,7 +175,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 				}
 			}
 			if !st.Connected {
-				st.Downtime = link.Downtime
+				st.Downtime = n.byMajority(link.Downtime)
 			}
 			// A founder that has moved may still tell its address among the founders.
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {

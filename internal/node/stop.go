@@ -44,6 +44,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		if cause := n.cause.Load(); cause != nil {
 			n.log.Info("stops by itself", event.Node, "cause", *cause)
+			n.monitor.announce(*cause)
 		} else {
 			n.log.Info("stops", event.Node)
 		}

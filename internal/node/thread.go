@@ -19,6 +19,9 @@ import (
 
 // thread runs one worker on one goroutine.
 type thread struct {
+	// ended is closed when run returns, perhaps with inputs left.
+	ended chan struct{}
+
 	node   *Node
 	index  int
 	worker *worker.Worker
@@ -63,7 +66,7 @@ type waiter struct {
 func newThread(n *Node, index int) *thread {
 	t := &thread{
 		node: n, index: index, waiting: map[uint64]*waiter{},
-		prefetcher: n.newPrefetcher(),
+		prefetcher: n.newPrefetcher(), ended: make(chan struct{}),
 	}
 	t.inbox.ready.L = &t.inbox.mu
 	t.spare.New = func() any { return &waiter{ch: make(chan worker.Reply, 1)} }
@@ -73,6 +76,7 @@ func newThread(n *Node, index int) *thread {
 // run handles events until the inbox is closed. The clock is read after the inbox is
 // emptied: see invariant 3 of package worker.
 func (t *thread) run() {
+	defer close(t.ended)
 	defer t.node.recoverPanic()
 	defer t.stopForOldCopy()
 	var events []input
@@ -373,8 +377,8 @@ func (t *thread) call(ctx context.Context, f func(now wire.Instant, w *worker.Wo
 	case <-done:
 		return returned
 	case <-ctx.Done():
+	case <-t.ended:
 	case <-t.node.engineDown:
-	case <-t.node.stopped:
 	}
 	if taken.CompareAndSwap(false, true) {
 		return false

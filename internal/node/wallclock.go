@@ -68,6 +68,19 @@ func (r *resources) Now() time.Time {
 	return now
 }
 
+// byMajority dates a downtime by its age, so that a wrong clock does not show in it.
+func (r *resources) byMajority(d kv.Downtime) kv.Downtime {
+	if d.DownSince.IsZero() {
+		return d
+	}
+	since := r.Now().Add(-time.Since(d.DownSince))
+	if since.Sub(d.DownSince).Abs() > health.ClockTolerance {
+		d.DownSince = since
+	}
+	d.DownSince = d.DownSince.UTC()
+	return d
+}
+
 // clockPeers tells the clock whose answers to wait for, and returns the nodes that can be asked.
 func (m *monitor) clockPeers() (ask []kv.NodeID) {
 	n := m.node

@@ -116,9 +116,7 @@ func (s *store) sendSnapshot(stream *replica.Stream) bool {
 	if to.worker.Snapshots().Offer(s.clock(), head) != nil {
 		return false
 	}
-	spans, err := worker.SnapshotSpans(to.disk.engine, head)
-	s.must(err)
-	in, err := to.disk.engine.NewIngest(spans)
+	in, spans, err := worker.NewIngest(to.disk.engine, head)
 	s.must(err)
 	for _, span := range keyspace.Spans(head.Shard, stream.Range) {
 		it, err := stream.View.NewIter(span.Start, span.End)

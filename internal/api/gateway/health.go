@@ -96,9 +96,11 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 		at := slices.IndexFunc(status.Shards, func(s kv.ShardStatus) bool {
 			return !s.ID.IsSystem() && !s.Joining
 		})
-		switch {
-		case health.Findings(status.Findings).Has(status.Node, health.WorkerStuck):
+		switch found := health.Findings(status.Findings); {
+		case found.NeedsRestart(status.Node):
 			return fmt.Errorf("%w: a worker is stuck", kv.ErrTimeout) // status lacks its shards
+		case found.Has(status.Node, health.WorkerStuck):
+			return nil // so are those of all nodes
 		case status.Follow != nil && status.Follow.State == kv.Copying:
 			return nil // a restart would only begin the copy again
 		case at >= 0 && len(status.Shards[at].Start) > 0:

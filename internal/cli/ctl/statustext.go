@@ -78,6 +78,10 @@ func (t *topology) printSetAside(out io.Writer) {
 			fmt.Fprintf(out, "replicas of %s that differed from the majority: %d, kept in %s\n",
 				n.Name, s.SetAside.Replicas, s.SetAside.Folder)
 		}
+		if s := n.Storage; s != nil && s.SetAside.Directory != "" {
+			fmt.Fprintf(out, "the history of %s differed from the majority, which may have lost "+
+				"writes: it is kept in %s\n", n.Name, s.SetAside.Directory)
+		}
 	}
 }
 

@@ -11,5 +11,5 @@
 //  1. Findings affect availability, never consistency. Nodes may disagree on them for a moment.
 //  2. A missing report is a finding, unless the node runs a release that makes none.
 //  3. Time in which a node did not run counts against neither its disks nor its peers.
-//  4. A node that can still serve reads is unready only while another one is known to work.
+//  4. A node is unready only while another one is known to work, or if it stays stuck.
 package health

@@ -12,6 +12,7 @@ var rules = []struct {
 	kinds []kv.FindingKind
 }{
 	{findMissing, []kv.FindingKind{NodeDown, NodeSilent}},
+	{findFailed, []kv.FindingKind{NodeFailed}},
 	{findClocks, []kv.FindingKind{ClockWrong, ClocksDiffer}},
 	{findJobs, []kv.FindingKind{BackupStuck, BackupFailing}},
 	{findRestarting, []kv.FindingKind{NodeRestarting}},
@@ -22,7 +23,7 @@ var rules = []struct {
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
 	{findSlowLinks, []kv.FindingKind{LinkSlow}},
 	{findUnsoundData, []kv.FindingKind{
-		ReplicaDiffers, ReplicasDisagree, ComparisonOverdue, FileDamaged,
+		ReplicaDiffers, ReplicasDisagree, ComparisonOverdue, HistoriesMixed, FileDamaged,
 	}},
 }
 
@@ -52,7 +53,7 @@ func Merge(answers []kv.StatusAnswer) (found Findings) {
 		}
 	}
 	return slices.DeleteFunc(found, func(f kv.Finding) bool {
-		return f.Kind == NodeDown && answered[f.Node]
+		return (f.Kind == NodeDown || f.Kind == NodeFailed) && answered[f.Node]
 	}).withoutSymptoms().sorted()
 }
 

@@ -61,6 +61,11 @@ func (fs Findings) WhyUnready(node kv.NodeID) string {
 	return ""
 }
 
+// NeedsRestart reports whether a node should fail its supervisor's check of liveness.
+func (fs Findings) NeedsRestart(node kv.NodeID) bool {
+	return fs.any(node, func(f kv.Finding) bool { return f.Kind == WorkerStuck && f.Unready })
+}
+
 // Without returns the findings that others lacks.
 func (fs Findings) Without(others Findings) Findings {
 	return slices.DeleteFunc(slices.Clone(fs), func(f kv.Finding) bool {

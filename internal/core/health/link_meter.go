@@ -42,11 +42,12 @@ type Link struct {
 type linkMeter struct {
 	facts    *Facts
 	restarts restartMeter
+	failure  Failure
 	// last is the input of the last round.
 	last Member
 	// These count rounds: since the last answer, those of them with a connection, since the last
-	// connection, with answers, and with a detour.
-	unheard, ignored, unconnected, steady, relayed int
+	// connection, with the same one, with answers, and with a detour.
+	unheard, ignored, unconnected, lasted, steady, relayed int
 	// outages has 1 for each round in which one began. works is false until its end.
 	outages    window[int64]
 	works      bool
@@ -72,7 +73,7 @@ func (m *linkMeter) round(to Member) (long bool) {
 	if to.Connected {
 		m.ignored++
 	} else if m.unconnected >= outageRounds {
-		m.ignored = 0
+		m.ignored, m.long.stalled = 0, 0
 	}
 	isSame := to.Connected && to.Connects == m.last.Connects
 	m.outages.push(0)
@@ -80,8 +81,12 @@ func (m *linkMeter) round(to Member) (long bool) {
 		m.outages[0], m.works = 1, false
 	}
 	if !isSame {
+		if m.lasted > 0 && m.unheard > m.lasted {
+			m.long.stalled++
+		}
 		m.last = to
 	}
+	streak(&m.lasted, isSame)
 	m.sent.push(max(to.Sent-m.last.Sent, 0))
 	m.lost.push(to.Lost - m.last.Lost)
 	m.last = to
@@ -93,12 +98,15 @@ func (m *linkMeter) answered(now wire.Instant, p Probe, facts *Facts) {
 	if facts == nil || m.facts == nil { // an old release does not tell a restart from an outage
 		m.outages, m.usual = window[int64]{}, 0
 	} else if facts.Started != m.facts.Started {
-		*m = linkMeter{restarts: m.restarts, last: m.last}
+		*m = linkMeter{restarts: m.restarts, failure: m.failure, last: m.last}
 		m.restarts.add(now)
+	}
+	if facts == nil || facts.Started != m.failure.Started {
+		m.failure = Failure{}
 	}
 	m.facts, m.unheard, m.ignored, m.works = facts, 0, 0, true
 	if p.Long {
-		m.long.pending, m.long.lost = false, 0
+		m.long.pending, m.long.lost, m.long.stalled = false, 0, 0
 		return
 	}
 	took := max(time.Duration(now-p.SentAt), 1)
@@ -112,7 +120,7 @@ func (m *linkMeter) isMissing() bool { return m.unheard >= missingRounds }
 
 func (m *linkMeter) fault() kv.FindingKind {
 	switch {
-	case m.long.lost >= repeatsMin:
+	case m.long.lost >= repeatsMin, m.long.stalled >= repeatsMin:
 		return LinkMTU
 	case m.outages.repeats(1) >= repeatsMin:
 		return LinkUnstable
@@ -129,6 +137,9 @@ type longProbes struct {
 	// age is that of the last one in rounds, and lost counts those that were lost in a row.
 	age, lost int
 	pending   bool
+	// stalled counts the connections since the last answer to one that passed their handshake, and
+	// then no probe. Under load a long message comes first, and holds up all others.
+	stalled int
 }
 
 // round reports whether one is due. shortPassed tells that the last probe was answered.

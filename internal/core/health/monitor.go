@@ -140,9 +140,10 @@ func (m *Monitor) Cluster(in *Measured, own Facts) *Cluster {
 		if l := m.links[node.Node]; l == nil {
 			r.Facts = &own
 		} else if l.isMissing() {
-			r.Missing, r.Connected = true, l.ignored > outageRounds
+			r.Missing, r.Connected, r.Failure = true, l.ignored > outageRounds, l.failure.Reason
 		} else {
 			r.Facts, r.Smooth = l.facts, l.works && l.outages.repeats(1) == 0
+			r.Failure = l.failure.Reason
 		}
 		c.Reports = append(c.Reports, r)
 	}

@@ -72,6 +72,25 @@ func TestPauseIsNoFaultOfDiskOrPeer(t *testing.T) {
 	}
 }
 
+func TestStuckEverywhere(t *testing.T) {
+	for _, test := range []struct {
+		own, peer time.Duration
+		restart   bool
+	}{
+		{10 * time.Second, 0, true},
+		{10 * time.Second, 2 * time.Second, false},
+		{spellMax, spellMax, true},
+	} {
+		found := Find(&Cluster{Self: 1, Reports: []Report{
+			{Node: 1, Facts: &Facts{Stuck: test.own}}, {Node: 2, Facts: &Facts{Stuck: test.peer}},
+		}})
+		if !found.Has(1, WorkerStuck) || found.NeedsRestart(1) != test.restart ||
+			(found.WhyUnready(1) != "") != test.restart {
+			t.Errorf("%+v: %v", test, found)
+		}
+	}
+}
+
 func TestFactsFitIntoAPacket(t *testing.T) {
 	const peers = 8
 	disk := Disk{time.Hour, time.Second, windowRounds, time.Second}

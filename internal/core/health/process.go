@@ -21,6 +21,8 @@ const (
 	// long as another one.
 	starvedMin    = windowRounds * Interval / 6
 	starvedFactor = 5
+	// spellMax is how long the workers of all nodes may be stuck before restarts are worth a try.
+	spellMax = time.Minute
 	// restartsWithin is the time in which repeatsMin restarts are a finding. It ends when the
 	// process has run for as long as these took, or for restartsQuietMax.
 	restartsWithin   = wire.Instant(5 * time.Minute)
@@ -83,7 +85,8 @@ func findStuckWorkers(c *Cluster) (found Findings) {
 		if r.Facts.Stuck >= c.hungAfter() {
 			found = append(found, kv.Finding{
 				Kind: WorkerStuck, Node: r.Node, Severity: kv.SeverityFailed,
-				Unready: true,
+				Unready:    c.anotherWorks(r.Node) || r.Facts.Stuck >= spellMax,
+				Widespread: !c.mostWork(),
 				Cause: fmt.Sprintf("a worker of %s is stuck: it has applied nothing for %v", r.Name,
 					r.Facts.Stuck.Round(time.Second)),
 				Remedy: "It may wait for its disk. If that works, end the node with SIGQUIT, " +

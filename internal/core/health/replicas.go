@@ -12,6 +12,7 @@ const (
 	ReplicaDiffers    kv.FindingKind = "replica_differs"
 	ReplicasDisagree  kv.FindingKind = "replicas_disagree"
 	ComparisonOverdue kv.FindingKind = "comparison_overdue"
+	HistoriesMixed    kv.FindingKind = "histories_mixed"
 	FileDamaged       kv.FindingKind = "file_damaged"
 )
 
@@ -29,6 +30,8 @@ type DataFacts struct {
 	// Disputes are of shards that the node leads.
 	Disputes []Dispute    `json:"disputes,omitempty"`
 	Overdue  []kv.ShardID `json:"overdue,omitempty"`
+	// MapAhead means that the node leads the system shard, which lacks the shard map in use.
+	MapAhead bool `json:"map_ahead,omitempty"`
 	// Damage describes a file that fails its checksum.
 	Damage string `json:"damage,omitempty"`
 }
@@ -54,6 +57,14 @@ func findUnsoundData(c *Cluster) (found Findings) {
 				Cause: fmt.Sprintf("%s has not compared %s with the other replicas for too long",
 					r.Name, kv.NameShards(data.Overdue, DataShardsMax)),
 				Remedy: "Run miruvor compare, which names the nodes that take no part.",
+			})
+		}
+		if data.MapAhead {
+			found = append(found, kv.Finding{
+				Kind: HistoriesMixed, Node: r.Node, Severity: kv.SeverityWarning,
+				Cause: r.Name + " uses a shard map that the system shard has lost, as after a " +
+					"revert of machines to snapshots: requests may fail",
+				Remedy: `Recover or restore: see "Two histories" in docs/guide/old-copies.md.`,
 			})
 		}
 		if data.Damage != "" {

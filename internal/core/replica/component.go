@@ -101,13 +101,14 @@ func (r *Replica) connect() {
 		closing: r.closing, compaction: r.compaction, leases: r.leaseIndex,
 		clusterMap: r.clusterMap,
 	}
-	r.members.reads = r.reads
+	r.members.reads, r.members.quarantine = r.reads, &Quarantine{group: g, members: r.members}
 	*r.clusterMap = ClusterMap{
 		entryWaits: entryWaits{group: g}, reads: r.reads, oracleMark: r.oracleMark,
 	}
 	*r.splits = Splits{
 		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
 		clearings: r.clearings, feed: r.feed, leases: r.leaseIndex,
+		quarantine: r.members.quarantine,
 	}
 	*r.mergeSource = MergeSource{
 		group: g, queue: r.queue, clearings: r.clearings, members: r.members,
@@ -122,7 +123,7 @@ func (r *Replica) connect() {
 	}
 	*r.snapshots = Snapshots{group: g, members: r.members}
 	r.members.snapshots = r.snapshots
-	r.members.quarantine = &Quarantine{group: g, members: r.members}
+	r.rivals = &rivals{group: g}
 	r.comparison = &Comparison{
 		group: g, outbox: r.outbox, splits: r.splits, quarantine: r.members.quarantine,
 	}
@@ -172,7 +173,7 @@ func (r *Replica) inOrder() []component {
 		r.splits, r.mergeSource, r.mergeTarget, r.fence,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
-		r.closing, r.feed, r.members, r.members.quarantine, r.comparison,
+		r.closing, r.feed, r.members, r.members.quarantine, r.comparison, r.rivals,
 		r.reads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
 	}
 }

@@ -17,11 +17,12 @@ import (
 //  1. A heartbeat commits only what its receiver has acknowledged, and so saved.
 //  2. The log of a leader has every entry that a replica has applied in that term or before.
 //  3. So no follower acknowledges more than its leader has.
+//  4. Once an entry is committed, no leader of an earlier term keeps a majority.
 //
 // Raft itself panics on the first, and does not check the others.
 
-// Replica.Receive panics with an error that wraps one of these, before it has changed anything.
-// The node must stop.
+// A replica panics with an error that wraps one of these, before it has taken any of the other
+// history. The node must stop.
 var (
 	// ErrOldCopy means that the log lacks entries that this replica has acknowledged.
 	ErrOldCopy = errors.New("the data directory lacks entries that this node has acknowledged")
@@ -40,80 +41,103 @@ type ackCheck struct {
 
 // checkHistory checks a message before Raft gets it, and reports whether Raft may. For an
 // append after the applied index, the usual one, it only compares numbers.
-func (r *Replica) checkHistory(m *raftpb.Message) bool {
+func (r *Replica) checkHistory(now wire.Instant, from *wire.Raft) bool {
+	if !r.members.catchUp.done && r.role.lead == 0 && r.rivals.ignoresOutdated(from) {
+		return false
+	}
+	m := from.Msg
 	switch m.GetType() {
 	case raftpb.MsgHeartbeat:
-		r.checkCommit(m)
+		if err := r.checkCommit(m); err != nil {
+			panic(err)
+		}
 	case raftpb.MsgApp:
-		r.checkAppend(m)
+		if err := r.checkAppend(m); err != nil {
+			r.idling.use(now)
+			r.rivals.add(now, m, err)
+		}
 	case raftpb.MsgAppResp:
 		return r.checkAck(m)
 	}
-	return true
+	return r.rivals.admit(from)
 }
 
-func (r *Replica) checkCommit(m *raftpb.Message) {
-	if m.GetCommit() <= r.state.applied.Index {
-		return
+// CheckSnapshot is like the check of an append, for the position of an offered snapshot.
+func (r *Replica) CheckSnapshot(now wire.Instant, h *wire.SnapshotHeader) error {
+	meta := h.Msg.GetSnapshot().GetMetadata()
+	err := r.checkTerm(h.Msg, raftlog.Position{Index: meta.GetIndex(), Term: meta.GetTerm()})
+	if err != nil && h.Msg.GetTo() == uint64(r.id) {
+		r.idling.use(now)
+		r.rivals.add(now, h.Msg, err)
 	}
-	if last := r.lastIndex(); m.GetCommit() > last {
-		r.stopFor(m, ErrOldCopy, "it has acknowledged index %d, but its log ends at %d",
-			m.GetCommit(), last)
-	}
+	return r.rivals.causes[h.Msg.GetFrom()]
 }
 
-func (r *Replica) checkAppend(m *raftpb.Message) {
-	r.checkTerm(m, raftlog.Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
-	if m.GetIndex() >= r.state.applied.Index {
-		return
+func (r *Replica) checkCommit(m *raftpb.Message) error {
+	if m.GetCommit() <= r.state.applied.Index || m.GetCommit() <= r.lastIndex() {
+		return nil
+	}
+	return r.conflict(m, ErrOldCopy, "it has acknowledged index %d, but its log ends at %d",
+		m.GetCommit(), r.lastIndex())
+}
+
+func (r *Replica) checkAppend(m *raftpb.Message) error {
+	err := r.checkTerm(m, raftlog.Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
+	if err != nil || m.GetIndex() >= r.state.applied.Index {
+		return err
 	}
 	for _, e := range m.GetEntries() {
-		r.checkTerm(m, raftlog.Position{Index: e.GetIndex(), Term: e.GetTerm()})
+		at := raftlog.Position{Index: e.GetIndex(), Term: e.GetTerm()}
+		if err := r.checkTerm(m, at); err != nil {
+			return err
+		}
 	}
-	r.compareEntries(m)
+	return r.compareEntries(m)
 }
 
 // checkTerm compares a position in the leader's log with the last applied entry. Terms never
 // fall within a log, so this needs no log here, which may be truncated.
-func (r *Replica) checkTerm(m *raftpb.Message, at raftlog.Position) {
+func (r *Replica) checkTerm(m *raftpb.Message, at raftlog.Position) error {
 	own, index, term := &r.state.applied, at.Index, at.Term
 	switch {
 	case index >= own.Index && term == 0 && own.Term > 0:
-		r.stopFor(m, ErrDiverged, "it has committed index %d, which the leader does not have",
-			index)
+		return r.conflict(m, ErrDiverged, "it has committed index %d, which the leader does "+
+			"not have", index)
 	case index >= own.Index && term < own.Term, index <= own.Index && term > own.Term:
-		r.stopFor(m, ErrDiverged, "it has applied index %d of term %d, but the leader has "+
-			"index %d of term %d", own.Index, own.Term, index, term)
+		return r.conflict(m, ErrDiverged, "it has applied index %d of term %d, but the leader "+
+			"has index %d of term %d", own.Index, own.Term, index, term)
 	}
+	return nil
 }
 
 // compareEntries compares the entries of an append with the applied ones that the log still has.
 // Both histories may have gone on in the same term.
-func (r *Replica) compareEntries(m *raftpb.Message) {
+func (r *Replica) compareEntries(m *raftpb.Message) error {
 	const bytesMax = 1 << 20
 	first, _ := r.cfg.Log.FirstIndex()
 	from := max(first, m.GetIndex()+1)
 	to := min(r.state.applied.Index, m.GetIndex()+uint64(len(m.GetEntries())))
 	if from > to || r.role.installing > 0 {
-		return
+		return nil
 	}
 	applied, err := r.cfg.Log.Entries(from, to+1, bytesMax)
 	if err != nil {
 		r.log.Warn("entries not compared with the leader's", "index", from, "error", err)
-		return
+		return nil
 	}
 	for _, own := range applied {
 		e := m.GetEntries()[own.GetIndex()-m.GetIndex()-1]
 		if e.GetTerm() != own.GetTerm() || !bytes.Equal(e.GetData(), own.GetData()) {
-			r.stopFor(m, ErrDiverged, "it has applied index %d of term %d, and the leader has "+
-				"another entry there", own.GetIndex(), own.GetTerm())
+			return r.conflict(m, ErrDiverged, "it has applied index %d of term %d, and the "+
+				"leader has another entry there", own.GetIndex(), own.GetTerm())
 		}
 	}
+	return nil
 }
 
 // checkAck drops an acknowledgement of entries that this leader never had: Raft would count the
 // follower for them. The follower gets an empty append at that index with the term 0, Raft's
-// term of a missing entry, and stops in checkTerm. An older version just rejects it.
+// term of a missing entry, and fails checkTerm. An older version just rejects it.
 func (r *Replica) checkAck(m *raftpb.Message) bool {
 	o := &r.outbox.acks
 	if m.GetIndex() <= o.last || m.GetReject() || !r.role.leader || m.GetTerm() != r.role.term {
@@ -133,12 +157,12 @@ func (o *outbox) answerFalseAck(now wire.Instant, out *Output) {
 	}
 }
 
-// stopFor panics because of a leader's message, unless that is of an earlier term. Entries of
-// such a leader may have been replaced since. Raft's term counts: role's is set later, by Ready.
-func (r *Replica) stopFor(m *raftpb.Message, cause error, format string, args ...any) {
+// conflict describes what a leader's message shows. It is nil for one of an earlier term, whose
+// entries may have been replaced since. Raft's term counts: role's is set later, by Ready.
+func (r *Replica) conflict(m *raftpb.Message, cause error, format string, args ...any) error {
 	if m.GetTerm() < r.raft.BasicStatus().GetTerm() {
-		return
+		return nil
 	}
-	panic(fmt.Errorf("%w: shard %v, replica %d, term %d: %s", cause, r.cfg.Shard, r.id,
-		m.GetTerm(), fmt.Sprintf(format, args...)))
+	return fmt.Errorf("%w: shard %v, replica %d, term %d: %s", cause, r.cfg.Shard, r.id,
+		m.GetTerm(), fmt.Sprintf(format, args...))
 }

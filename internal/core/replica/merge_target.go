@@ -157,7 +157,8 @@ func (t *MergeTarget) take(b engine.Batch, e *raftpb.Entry) error {
 	t.mergeDerived()
 	t.took, t.reported = true, nil
 	t.Postpone()
-	return errors.Join(t.beginMoving(b), putDescriptor(b, t.state.desc))
+	return errors.Join(t.members.quarantine.takeFrom(&source.desc), t.beginMoving(b),
+		putDescriptor(b, t.state.desc))
 }
 
 // committed adjusts the replica's memory to the larger range.

@@ -60,13 +60,36 @@ func quarantineKey(shard kv.ShardID) []byte {
 	return keyspace.NodeShardKey(keyspace.KindQuarantined, shard)
 }
 
-// mark names the replica: an earlier release may replace it, and leave the mark.
-func (q *Quarantine) mark() []byte { return binary.AppendUvarint(nil, uint64(q.id)) }
+// quarantineMark names the replica: an earlier release may replace it, and leave the mark.
+func quarantineMark(id kv.ReplicaID) []byte { return binary.AppendUvarint(nil, uint64(id)) }
 
-func (q *Quarantine) load() error {
-	mark, err := q.cfg.Engine.Get(quarantineKey(q.cfg.Shard))
-	if q.on = bytes.Equal(mark, q.mark()); errors.Is(err, engine.ErrNotFound) {
+func isQuarantined(e engine.Reader, shard kv.ShardID, id kv.ReplicaID) (bool, error) {
+	mark, err := e.Get(quarantineKey(shard))
+	if errors.Is(err, engine.ErrNotFound) {
+		return false, nil
+	}
+	return bytes.Equal(mark, quarantineMark(id)), err
+}
+
+func (q *Quarantine) load() (err error) {
+	q.on, err = isQuarantined(q.cfg.Engine, q.cfg.Shard, q.id)
+	return err
+}
+
+// passTo quarantines the child of a split too, whose replica has the same ID.
+func (q *Quarantine) passTo(b engine.Batch, child kv.ShardID) error {
+	if !q.on {
 		return nil
+	}
+	return b.Set(quarantineKey(child), quarantineMark(q.id))
+}
+
+// takeFrom quarantines this replica if it takes the keys of one that is.
+func (q *Quarantine) takeFrom(source *placement.Descriptor) error {
+	own, _ := source.On(q.cfg.Node)
+	on, err := isQuarantined(q.cfg.Engine, source.Shard, own.ID)
+	if on {
+		q.begin()
 	}
 	return err
 }
@@ -78,7 +101,8 @@ func (q *Quarantine) begin() {
 	q.log.Error("this replica differs from the majority, and stops serving",
 		"index", q.state.applied.Index)
 	b := q.cfg.Engine.NewBatch()
-	if err := errors.Join(b.Set(quarantineKey(q.cfg.Shard), q.mark()), b.Commit()); err != nil {
+	err := errors.Join(b.Set(quarantineKey(q.cfg.Shard), quarantineMark(q.id)), b.Commit())
+	if err != nil {
 		q.broken(q.state.applied.Index, "quarantine: %v", err)
 	}
 	q.on = true

@@ -46,6 +46,7 @@ type Replica struct {
 	following  *following
 	fence      *fence
 	comparison *Comparison
+	rivals     *rivals
 
 	// Changes of the group's members and of its range.
 	members     *Members
@@ -257,7 +258,7 @@ func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 // ErrDiverged if the message shows that.
 func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 	msg := m.Msg
-	if !r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {
+	if !r.checkHistory(now, m) || r.members.isFromOtherDirectory(m) {
 		return
 	}
 	from := kv.ReplicaID(msg.GetFrom())

@@ -32,13 +32,14 @@ import (
 // could have applied it, and the child could have new writes that this leader does not know.
 type Splits struct {
 	*group
-	queue     *queue
-	revisions *Revisions
-	reads     *reads
-	locks     *locks
-	clearings *clearings
-	feed      *eventFeed
-	leases    *leaseIndex
+	queue      *queue
+	revisions  *Revisions
+	reads      *reads
+	locks      *locks
+	clearings  *clearings
+	feed       *eventFeed
+	leases     *leaseIndex
+	quarantine *Quarantine
 
 	// planned is the next split in the cluster's map, nil for none; known counts the finished ones.
 	planned *placement.Split
@@ -393,7 +394,7 @@ func (s *Splits) bootstrapChild(b engine.Batch, child placement.Descriptor) erro
 			return err
 		}
 	}
-	return putDescriptor(b, child)
+	return errors.Join(s.quarantine.passTo(b, child.Shard), putDescriptor(b, child))
 }
 
 // Birth is a new shard after a split on this node. Its state is in the engine. The

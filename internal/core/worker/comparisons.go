@@ -29,7 +29,9 @@ type Comparisons struct {
 	// excusedAt is when each replica was first seen, or last had nothing to be compared with.
 	excusedAt  map[*replica.Replica]wire.Instant
 	surveyedAt wire.Instant
-	state      ComparisonState
+	// mapAhead counts the last surveys in which isMapAhead.
+	mapAhead int
+	state    ComparisonState
 }
 
 // turns is a queue of leaders, of which one at a time has a question open.
@@ -48,6 +50,8 @@ type ComparisonState struct {
 	Quarantined, Overdue []kv.ShardID
 	// Disputed has the nodes whose replicas differ without a majority.
 	Disputed map[kv.ShardID][]kv.NodeID
+	// MapAhead is health.DataFacts.MapAhead.
+	MapAhead bool
 	// Mismatches counts the tries with different digests, also those that were not confirmed.
 	Mismatches int
 }
@@ -55,6 +59,7 @@ type ComparisonState struct {
 // AddTo adds the state to the facts of its node.
 func (s ComparisonState) AddTo(facts *health.DataFacts) {
 	facts.Quarantined = append(facts.Quarantined, s.Quarantined...)
+	facts.MapAhead = facts.MapAhead || s.MapAhead
 	facts.Overdue = append(facts.Overdue, s.Overdue...)
 	for _, id := range slices.Sorted(maps.Keys(s.Disputed)) {
 		dispute := health.Dispute{Shard: id, Nodes: s.Disputed[id]}
@@ -72,6 +77,8 @@ type DemandedRound struct {
 const (
 	surveyPause   = wire.Instant(time.Second)
 	digestTimeout = 5 * timing.Commit
+	// mapAheadSurveys outlast a leader that is deposed, and does not know it.
+	mapAheadSurveys = 10
 	// A replica is overdue after two intervals, overdueAfter, and a turnMax for each shard.
 	overdueAfter = 10 * time.Minute
 	turnMax      = 4 * time.Second
@@ -112,7 +119,11 @@ func (cs *Comparisons) survey(now wire.Instant) {
 		}
 	}
 	cs.surveyedAt, cs.regular.stale, cs.urgent.stale = now, true, true
+	if cs.mapAhead++; !cs.isMapAhead() {
+		cs.mapAhead = 0
+	}
 	cs.state = ComparisonState{
+		MapAhead: cs.mapAhead >= mapAheadSurveys,
 		Disputed: map[kv.ShardID][]kv.NodeID{}, Mismatches: cs.state.Mismatches,
 	}
 	limit := 2*cs.cfg.Comparing.Interval + overdueAfter +
@@ -135,6 +146,17 @@ func (cs *Comparisons) survey(now wire.Instant) {
 			c.Remind(now, rs.out)
 		}
 	}
+}
+
+// isMapAhead reports whether the system shard's leader is here, and has not made the node's map.
+// Nodes pass on the highest version, so one of another history reaches it.
+func (cs *Comparisons) isMapAhead() bool {
+	sys := cs.replicas.byShard[kv.SystemShard]
+	if sys == nil || !sys.Leading() {
+		return false
+	}
+	stored := sys.ClusterMap().Current()
+	return stored != nil && cs.replicas.rpc.Map().NewerThan(stored)
 }
 
 // advance ends the current turn if it can, and begins the next.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -58,10 +59,21 @@ func (w *Worker) learnMap(now wire.Instant) {
 	}
 }
 
+// mapHoldTime is enough for a replica to find that it has another history than the majority.
+const mapHoldTime = 15 * timing.Commit
+
+// holdsMap reports whether the node's map may be of a history that the others have lost. They would
+// never replace it with their own, whose version is lower.
+func (w *Worker) holdsMap(now wire.Instant) bool {
+	sys := w.Replica(kv.SystemShard)
+	return w.cfg.Restarted && now < w.openedAt+w.cfg.Timing.Of(mapHoldTime) &&
+		sys != nil && sys.Members().Joining()
+}
+
 // serveMap answers a request for the newest map here, with the map if it is newer than the known
 // one. It reads the one that the system shard has stored only if necessary: that takes long with
 // many shards.
-func (w *Worker) serveMap(from replica.Origin, known uint64, hasReplica bool) {
+func (w *Worker) serveMap(now wire.Instant, from replica.Origin, known uint64, hasReplica bool) {
 	m := w.rpc.Map()
 	if hasReplica {
 		version, err := placement.StoredVersion(w.cfg.Engine)
@@ -75,7 +87,7 @@ func (w *Worker) serveMap(from replica.Origin, known uint64, hasReplica bool) {
 		}
 	}
 	resp := wire.MaintenanceResponse{Map: &wire.MapResponse{}}
-	if m.Version() > known {
+	if m.Version() > known && (from.Node == w.cfg.Node || !w.holdsMap(now)) {
 		resp.Map.Data = w.system.encoded.of(m)
 	}
 	w.respond(from, wire.Response{MaintenanceResponse: resp})

@@ -84,6 +84,9 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 		return kv.Invalid("snapshot: its descriptor is of shard %v, not of %v", desc.Shard, h.Shard)
 	}
 	if r, ok := s.replicas.touch(h.Shard); ok {
+		if err := r.CheckSnapshot(now, h); err != nil {
+			return err
+		}
 		if !r.Snapshots().Needs(h) {
 			r.Snapshots().Decline(h)
 			return fmt.Errorf("%w: the snapshot of shard %v is not needed", kv.ErrInvalid, h.Shard)
@@ -111,7 +114,7 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 	return nil
 }
 
-// Restore installs a received snapshot, which replaces the spans that SnapshotSpans returned
+// Restore installs a received snapshot, which replaces the spans that NewIngest returned
 // before. It creates the replica if there is none yet.
 func (s *Snapshots) Restore(
 	now wire.Instant, h *wire.SnapshotHeader, spans []engine.Span, in engine.Ingest,
@@ -156,13 +159,13 @@ func (s *Snapshots) receiver(
 	return s.lifecycle.create(desc)
 }
 
-// SnapshotSpans returns the spans that a snapshot replaces in an engine.
-func SnapshotSpans(e engine.Reader, h *wire.SnapshotHeader) ([]engine.Span, error) {
+// NewIngest is replica.NewIngest for a snapshot's header.
+func NewIngest(e engine.Engine, h *wire.SnapshotHeader) (engine.Ingest, []engine.Span, error) {
 	desc, err := placement.DecodeDescriptor(h.Descriptor)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return replica.SnapshotSpans(e, &desc)
+	return replica.NewIngest(e, &desc, h.Msg.GetSnapshot().GetMetadata().GetIndex())
 }
 
 func sameSpan(a, b engine.Span) bool {

@@ -17,7 +17,8 @@ import (
 
 // Worker runs some of a node's replicas. See the package documentation.
 type Worker struct {
-	cfg Config
+	cfg      Config
+	openedAt wire.Instant
 	// rpc sends requests to shards, and has the shard map.
 	rpc *shardrpc.Client
 	// calls are the unanswered requests of clients.
@@ -56,7 +57,7 @@ func Open(cfg Config, now wire.Instant) (*Worker, error) {
 	}
 	cfg.BundleShards = cmp.Or(cfg.BundleShards, bundleShardsLeast)
 	cfg.TickedMax = cmp.Or(cfg.TickedMax, tickedMax)
-	w := &Worker{cfg: cfg}
+	w := &Worker{cfg: cfg, openedAt: now}
 	w.connect(now)
 	if err := w.loadMap(now); err != nil {
 		return nil, err
@@ -286,7 +287,7 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 	case anyMap && req.Map.Announce: // it needs no answer
 	// A node without a replica helps a sender that does not know the shard's nodes.
 	case anyMap && (ok || req.Map.Known < w.rpc.Map().Version()):
-		w.serveMap(from, req.Map.Known, ok)
+		w.serveMap(now, from, req.Map.Known, ok)
 	case !ok:
 		w.respond(from, wire.Response{
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),

@@ -79,7 +79,7 @@ func (t *Transport) startPeer(node wire.Node) *peer {
 		queues: newQueues(t.opts.Limits), redial: make(chan struct{}, 1),
 	}
 	p.problems.out = "not reached yet"
-	p.downtime = kv.Downtime{DownSince: time.Now().UTC(), DownEarlier: true}
+	p.downtime = kv.Downtime{DownSince: time.Now(), DownEarlier: true}
 	p.ctx, p.stop = context.WithCancel(t.ctx)
 	t.running.Go(p.run)
 	return p

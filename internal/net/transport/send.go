@@ -157,7 +157,7 @@ func (p *peer) setOut(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c == nil {
-		p.downtime = kv.Downtime{DownSince: time.Now().UTC()}
+		p.downtime = kv.Downtime{DownSince: time.Now()}
 	}
 	p.out = c
 	if c != nil && c.detour == nil {

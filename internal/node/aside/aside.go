@@ -46,6 +46,17 @@ func List(d *datadir.Dir) []string {
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, suffix) })
 }
 
+// Status says what a node has set aside.
+func Status(d *datadir.Dir) (s kv.SetAside) {
+	if s.Replicas = len(List(d)); s.Replicas > 0 {
+		s.Folder = d.Join(Folder)
+	}
+	if all := Directories(d); len(all) > 0 {
+		s.Directory = all[len(all)-1]
+	}
+	return s
+}
+
 // Save writes the file of a replica, unless it exists. Only one call may run at a time.
 func Save(ctx context.Context, d *datadir.Dir, job *replica.AsideJob) (path string, _ error) {
 	folder, prefix := d.Join(Folder), fmt.Sprintf("shard-%d-", uint32(job.Shard))

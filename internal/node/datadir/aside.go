@@ -11,6 +11,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+// AsideDir begins the names that SetContentsAside gives.
+const AsideDir = ".aside"
+
 // asideMax is the maximum number of directories that are set aside.
 const asideMax = 100
 
@@ -31,7 +34,7 @@ func AsideName(files vfs.FS, path string) (string, error) {
 // SetContentsAside leaves the directory where it is. The description is moved last: if
 // the move is interrupted, the directory is refused and a rebuild can be repeated.
 func (d *Dir) SetContentsAside() (string, error) {
-	to, err := AsideName(d.FS, d.Join(".aside"))
+	to, err := AsideName(d.FS, d.Join(AsideDir))
 	if err != nil {
 		return "", err
 	}

@@ -281,6 +281,8 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.report("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
+	case t.Findings.Has(n.ID, health.NodeFailed) && len(needy) == 0: // which has the remedy
+		t.report("%s is down%s", n.Name, reason)
 	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new replica
 		t.report("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +

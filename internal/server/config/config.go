@@ -35,6 +35,8 @@ type Config struct {
 	ReusePort, NoGateway bool
 	// DialFromPeer is etcd's feature gate SetMemberLocalAddr.
 	DialFromPeer bool
+	// CompareAtStart is its gate InitialCorruptCheck.
+	CompareAtStart bool
 	// AsEtcd is true for settings from etcd's flags. What etcd starts with then gets a warning
 	// instead of an error.
 	AsEtcd bool

@@ -134,7 +134,7 @@ func (r *resolver) node() node.Config {
 		ReplaceAfter: r.ReplaceLostAfter, SnapshotRate: r.SnapshotRate,
 	}
 	n.Limits.RequestBytesMax, n.Limits.OpsMax = r.RequestBytesMax, r.TxnOpsMax
-	n.CompareInterval = r.CompareInterval
+	n.CompareInterval, n.CompareAtStart = r.CompareInterval, r.CompareAtStart
 	if r.ReadMode == "quorum" {
 		n.ReadMode = replica.ReadQuorum
 	}

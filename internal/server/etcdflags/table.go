@@ -25,6 +25,8 @@ type Flag struct {
 	// Text says what is different if the flag is Done, why it is Ignored, or what to do
 	// instead if it is Refused.
 	Text string
+	// gate is the feature gate that an experimental switch has become.
+	gate string
 }
 
 // IsBool reports whether the flag can be given without a value.
@@ -50,20 +52,24 @@ func Find(name string) *Flag {
 // experimental are switches that have become feature gates.
 var experimental = func() map[string]*Flag {
 	gates := map[string]*Flag{}
-	for _, name := range []string{
-		"initial-corrupt-check", "compact-hash-check-enabled", "enable-lease-checkpoint",
-		"enable-lease-checkpoint-persist", "txn-mode-write-with-shared-buffer",
-		"stop-grpc-service-on-defrag", "set-member-localaddr",
+	for name, gate := range map[string]string{
+		"initial-corrupt-check":             "InitialCorruptCheck",
+		"compact-hash-check-enabled":        "CompactHashCheck",
+		"enable-lease-checkpoint":           "LeaseCheckpoint",
+		"enable-lease-checkpoint-persist":   "LeaseCheckpointPersist",
+		"txn-mode-write-with-shared-buffer": "TxnModeWriteWithSharedBuffer",
+		"stop-grpc-service-on-defrag":       "StopGRPCServiceOnDefrag",
+		"set-member-localaddr":              "SetMemberLocalAddr",
 	} {
-		gates[name] = &Flag{Name: "feature-gates", Default: "false"}
+		gates[name] = &Flag{Name: "feature-gates", Default: "false", gate: gate}
 	}
 	return gates
 }()
 
 const (
 	notNeeded    = "Miruvor does not need it"
-	featureGates = "only SetMemberLocalAddr counts. Lease checkpoints are always on, and " +
-		"so are the comparisons of InitialCorruptCheck and CompactHashCheck"
+	featureGates = "only InitialCorruptCheck and SetMemberLocalAddr count. Lease checkpoints " +
+		"are always on, and so are the comparisons of CompactHashCheck"
 	ofRaft       = "a starting node always campaigns early; its pre-vote disturbs no leader"
 	ofPeers      = "keep-alives hold a connection between nodes open, however slow it is"
 	ofStorage    = "the data is not stored by bbolt"

@@ -51,6 +51,9 @@ func (v Values) set(f *Flag, source, text string) error {
 	if number, err := strconv.ParseInt(text, 0, 64); err == nil && f.isNumber() {
 		text = strconv.FormatInt(number, 10)
 	}
+	if f.gate != "" {
+		text = f.gate + "=" + text
+	}
 	if f.Name == "feature-gates" && v[f.Name] != "" { // it may be repeated
 		text = v[f.Name] + "," + text
 	}
@@ -132,7 +135,8 @@ func (v Values) AddVariables(environ []string) (others []string, err error) {
 		rest, isEtcds := strings.CutPrefix(variable, variablePrefix)
 		f := Find(strings.ToLower(strings.ReplaceAll(rest, "_", "-")))
 		switch {
-		case text == "" || !isEtcds || f != nil && v[f.Name] != "":
+		case text == "" || !isEtcds:
+		case f != nil && v[f.Name] != "" && strings.Contains(v[f.Name], f.gate):
 		case f != nil && !slices.Contains(onlyFlags, f.Name):
 			problems = append(problems, v.set(f, variable, text))
 		case !slices.Contains(notSettings, variable):

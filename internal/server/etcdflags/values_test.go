@@ -17,3 +17,10 @@ func TestGate(t *testing.T) {
 		}
 	}
 }
+
+func TestExperimentalSwitchSetsItsGate(t *testing.T) {
+	v, err := Parse([]string{"--experimental-initial-corrupt-check"})
+	if err != nil || !v.Gate("InitialCorruptCheck") {
+		t.Errorf("%v, %v", v, err)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -31,7 +32,7 @@ type Systemd struct {
 	stopping bool
 }
 
-// statuser is a node, which answers only if all its workers do.
+// statuser is a node.
 type statuser interface {
 	Status(ctx context.Context) (kv.Status, error)
 }
@@ -138,7 +139,7 @@ type nodeState struct {
 	started, ready bool
 }
 
-// state asks the node, which answers once all of its workers have.
+// state asks the node. It waits while that needs a restart, so that the watchdog gets no message.
 func (s *Systemd) state() nodeState {
 	s.mu.Lock()
 	n, stopping := s.node, s.stopping
@@ -147,6 +148,10 @@ func (s *Systemd) state() nodeState {
 		return nodeState{text: "opening the data"}
 	}
 	status, err := n.Status(context.Background())
+	for err == nil && health.Findings(status.Findings).NeedsRestart(status.Node) {
+		time.Sleep(health.Interval)
+		status, err = n.Status(context.Background())
+	}
 	switch {
 	case stopping || err != nil:
 		return nodeState{started: true}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -92,6 +93,10 @@ func TestWhatSystemdIsTold(t *testing.T) {
 		node.set(kv.Status{Ready: true}, nil)
 		close(hung)
 		expect(time.Second, "WATCHDOG=1")
+		node.set(kv.Status{Findings: []kv.Finding{{Kind: health.WorkerStuck, Unready: true}}}, nil)
+		expect(time.Minute, "")
+		node.set(kv.Status{Ready: true}, nil)
+		expect(2*time.Second, "WATCHDOG=1")
 		s.NotifyStopping()
 		node.set(kv.Status{Waiting: "leaders"}, nil)
 		expect(time.Minute, "STATUS=stopping: requests under way end, and others take the lead, "+

@@ -119,6 +119,12 @@ const (
 	SleepWithoutAnswers
 	// FollowerReadsCompacted lets a follower read below a floor that it has not heard of.
 	FollowerReadsCompacted
+	// CountFailed counts a node for the failures survived, whatever its findings.
+	CountFailed
+	// TrustAnswers finds no fault in a node that answers while its disk hangs.
+	TrustAnswers
+	// HashKeysOnly compares replicas without their values.
+	HashKeysOnly
 )
 
 // All are the mutants.
@@ -148,6 +154,7 @@ var names = [...]string{
 	"forget-alarms", "read-half-cleared", "close-half-cleared", "write-half-cleared",
 	"count-late", "keep-counts", "list-old-keys", "keep-lists", "compare-overtaken",
 	"sleep-forgets-promise", "sleep-without-answers", "follower-reads-compacted",
+	"count-failed", "trust-answers", "hash-keys-only",
 }
 
 func (m Mutant) String() string { return names[m] }

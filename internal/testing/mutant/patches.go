@@ -4,6 +4,26 @@ package mutant
 // where the source of a patch has changed.
 var patches = []Patch{
 	{
+		"internal/core/compare/digest.go",
+		`func (h *hasher) add(key, value []byte) {
+`,
+		`func (h *hasher) add(key, value []byte) {
+	if mutant.Is(mutant.HashKeysOnly) {
+		value = nil
+	}
+`,
+	},
+	{
+		"internal/core/health/disk.go",
+		`if d.delay() < c.hungAfter() {`,
+		`if d.delay() < c.hungAfter() || mutant.Is(mutant.TrustAnswers) {`,
+	},
+	{
+		"internal/core/health/findings.go",
+		`return f.Severity == kv.SeverityFailed &&`,
+		`return f.Severity == kv.SeverityFailed && !mutant.Is(mutant.CountFailed) &&`,
+	},
+	{
 		"internal/core/control/compaction.go",
 		`		c.term, c.level, c.floors, c.scan = c.plane.term, 0, nil, floorScan{}
 `,

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -55,7 +56,7 @@ func TestChangedValueIsRepaired(t *testing.T) {
 				st.node(id+1).ChangeValue(1, "z")
 				st.awaitRebuild(st.node(id + 1))
 				st.node(id+1).expect("z", "right")
-			})
+			}, mutant.HashKeysOnly)
 		})
 	}
 }
@@ -100,6 +101,20 @@ func TestQuarantineOutlastsRestart(t *testing.T) {
 		}
 		odd.RefuseAside(false)
 		st.awaitRebuild(odd)
+	})
+}
+
+func TestSplitPassesQuarantineOn(t *testing.T) {
+	prove(t, comparingEvery(time.Second), func(st *cluster) {
+		st.putAndRest()
+		odd := st.others(st.leader(1))[0]
+		odd.RefuseAside(true)
+		odd.ChangeValue(1, "z")
+		st.Wait(5 * time.Second)
+		st.Drop = func(m *sim.Message) bool { return m.Request != nil && m.Request.Compare != nil }
+		if st.split("m"); !odd.Replica(2).Quarantine().On() {
+			st.Failf("the child serves the changed value")
+		}
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
@@ -142,8 +143,8 @@ func (st *cluster) suffer(rng *rand.Rand, sick *node, fault grayFault) {
 	}
 }
 
-func (st *cluster) statuses() (answers []kv.StatusAnswer) {
-	for _, h := range st.nodes {
+func (st *cluster) statuses(without ...*node) (answers []kv.StatusAnswer) {
+	for _, h := range st.others(without...) {
 		answers = append(answers, kv.StatusAnswer{Node: h.ID, Status: h.Status()})
 	}
 	return answers
@@ -179,6 +180,17 @@ func (st *cluster) expectSurvival(rng *rand.Rand, sick *node, kind kv.FindingKin
 	}
 	st.Wait(5 * time.Second)
 	st.leader(1).write(longPut())
+}
+
+// The check of survival fails if status counts a node that only answers.
+func TestHungDiskDoesNotCount(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		sick := st.others(st.leader(1))[0]
+		sick.StallDisk(true)
+		st.Wait(10 * time.Second)
+		st.expectNamed(sick, health.DiskHung)
+		st.expectSurvival(rand.New(rand.NewPCG(1, 1)), sick, health.DiskHung)
+	}, mutant.CountFailed, mutant.TrustAnswers)
 }
 
 func TestSlowSpellEverywhereMakesNoneUnready(t *testing.T) {

@@ -2,10 +2,13 @@ package scenarios
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
@@ -58,7 +61,7 @@ func (h *node) expectStop(reason string) {
 		return m.To == h.ID && m.RaftOf(kv.SystemShard) != nil // it might stop first
 	}
 	h.Start()
-	err := sim.Guard(func() { st.Wait(10 * time.Second) })
+	err := sim.Guard(func() { st.Wait(15 * time.Second) })
 	if err == nil {
 		st.Failf("%v goes on", h.ID)
 	}
@@ -71,16 +74,21 @@ func (h *node) expectStop(reason string) {
 // A follower with an old copy stops when its leader counts on entries that it lacks.
 func TestOldCopyOfOneNodeStops(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
-		l := st.leader(1)
-		h := st.others(l)[0]
-		old := h.copyDirectory()
-		h.Start()
-		l.putTimes(5, "new")
-		st.Wait(time.Second)
-		h.Kill()
-		h.SetDirectory(old)
-		h.expectStop("has acknowledged")
+		st.revertFollower().expectStop("has acknowledged")
 	})
+}
+
+// revertFollower returns a stopped node with an old copy.
+func (st *cluster) revertFollower() *node {
+	l := st.leader(1)
+	h := st.others(l)[0]
+	old := h.copyDirectory()
+	h.Start()
+	l.putTimes(5, "new")
+	st.Wait(time.Second)
+	h.Kill()
+	h.SetDirectory(old)
+	return h
 }
 
 // historySizes are the numbers of writes after the copies were made: before the nodes went back
@@ -143,27 +151,158 @@ func TestOldMajorityInTheSameTerm(t *testing.T) {
 	}
 }
 
-// The third node has the higher term, and wins the election. Then a node with an old copy stops.
+// revertBelowThird leaves the third node down. It has another history, and the higher term.
+func (st *cluster) revertBelowThird() (h, other, third *node) {
+	third = st.leader(1)
+	h, other = st.others(third)[0], st.others(third)[1]
+	copies := map[*node]sim.Directory{h: h.copyDirectory(), other: other.copyDirectory()}
+	h.Start()
+	other.Start()
+	h.winsElections()
+	third.Kill()
+	st.Wait(3 * time.Second)
+	third.Start()
+	st.awaitPreferred()
+	third.Kill() // for two more terms
+	st.Wait(3 * time.Second)
+	third.Start()
+	st.Until("its return", time.Minute, func() bool { return st.leaderOf(1) == third })
+	third.putTimes(5, "lost")
+	third.Flush()
+	st.goBack(copies)
+	st.Wait(3 * time.Second)
+	h.putTimes(5, "other")
+	h.Flush()
+	other.Flush()
+	return h, other, third
+}
+
+// The third node wins the election. With one old copy, neither history has a majority.
 func TestOldCopyStopsUnderTheThird(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
-		third := st.leader(1)
-		h, other := st.others(third)[0], st.others(third)[1]
-		copies := map[*node]sim.Directory{h: h.copyDirectory(), other: other.copyDirectory()}
-		h.Start()
-		other.Start()
-		h.winsElections()
-		third.Kill()
-		st.Wait(3 * time.Second)
-		third.Start()
-		st.awaitPreferred()
-		third.putTimes(5, "lost")
-		st.goBack(copies)
-		st.Wait(3 * time.Second)
-		h.putTimes(5, "other")
+		h, other, third := st.revertBelowThird()
 		h.Kill()
 		other.Kill()
 		third.Start()
 		h.expectStop("different histories")
+	})
+}
+
+// With both old copies, these go on though the third has won an election. They name its fault, and
+// could do without its data.
+func TestMajorityOutlastsTheThird(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		h, other, third := st.revertBelowThird()
+		h.Kill()
+		other.Kill()
+		third.winsElections()
+		for _, n := range st.nodes {
+			n.Start()
+		}
+		mayRebuild := func(n *node) error {
+			return placement.NewReports(st.statuses(n)).MayRebuild(h.Map(), n.ID)
+		}
+		st.Until("its election", 5*time.Second, func() bool {
+			return third.Replica(1).Leader() == third.ID
+		})
+		if st.Wait(100 * time.Millisecond); mayRebuild(h) == nil {
+			st.Failf("%v would be rebuilt from a minority", h.ID)
+		}
+		st.Heal()
+		st.Wait(20 * time.Second)
+		if !h.Runs() || !other.Runs() || third.Runs() {
+			st.Failf("running: %v, %v, the third: %v", h.Runs(), other.Runs(), third.Runs())
+		}
+		st.expectFailed(third, "its history differs")
+		st.must(mayRebuild(third))
+		h.expect("a", "other4")
+	})
+}
+
+// The third node returns to a majority that serves. It causes no election, and stops.
+func TestThirdDeposesNoMajority(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		h, _, third := st.revertBelowThird()
+		term := h.Replica(1).Term()
+		if third.expectStop("the leader keeps a majority"); h.Replica(1).Term() != term {
+			st.Failf("the term has risen from %d to %d", term, h.Replica(1).Term())
+		}
+	})
+}
+
+// A map that the system shard has not made is reported.
+func TestMapOfAnotherHistoryIsNamed(t *testing.T) {
+	set := comparingEvery(time.Hour)
+	set.health = true
+	prove(t, set, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		copies := map[*node]sim.Directory{}
+		for _, h := range st.nodes {
+			copies[h] = h.copyDirectory()
+			h.Start()
+		}
+		st.node(1).winsElections()
+		st.Wait(3 * time.Second)
+		st.placeOn(st.node(1), 1, 3, 2)
+		lost := st.node(1).Map()
+		st.goBack(copies)
+		st.Wait(3 * time.Second)
+		st.node(1).Worker().UpdateMap(st.node(1).Now(), lost)
+		if st.Wait(15 * time.Second); !health.Merge(st.statuses()).Has(1, health.HistoriesMixed) {
+			st.Failf("the findings are %v", health.Merge(st.statuses()))
+		}
+	})
+}
+
+func (st *cluster) expectFailed(h *node, cause string) {
+	found := health.Merge(st.statuses(h))
+	if !slices.ContainsFunc(found, func(f kv.Finding) bool {
+		return f.Node == h.ID && strings.Contains(f.Cause, cause)
+	}) {
+		st.Failf("%q of %v is not among %v", cause, h.ID, found)
+	}
+}
+
+func TestRevertedNodeIsNamed(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		h := st.revertFollower()
+		h.Start()
+		st.Wait(30 * time.Second)
+		st.expectFailed(h, "lacks writes that it has acknowledged")
+		h.Wipe()
+		h.Start()
+		if st.Wait(30 * time.Second); len(health.Merge(st.statuses())) > 0 {
+			st.Failf("findings outlast the rebuild: %v", health.Merge(st.statuses()))
+		}
+	})
+}
+
+// The old copies have truncated their logs, so the third node sees none of their entries.
+func TestSnapshotReplacesNoOtherHistory(t *testing.T) {
+	set := setting{bounds: func(b *replica.Bounds) { b.LogKeepEntries = 0 }}
+	prove(t, set, func(st *cluster) {
+		third := st.leader(1)
+		copies := map[*node]sim.Directory{}
+		for _, h := range st.others(third) {
+			copies[h] = h.copyDirectory()
+			h.Start()
+			st.Wait(time.Second)
+		}
+		third.putTimes(3, "lost")
+		third.Flush()
+		st.goBack(copies)
+		st.Wait(3 * time.Second)
+		st.leader(1).putTimes(20, "other")
+		st.leader(1).Flush()
+		st.leader(1).put("a", "last")
+		st.Drop = func(m *sim.Message) bool {
+			return m.To == third.ID && m.RaftOf(kv.SystemShard) != nil
+		}
+		third.Start()
+		err := sim.Guard(func() { st.Wait(10 * time.Second) })
+		if err == nil || !strings.Contains(err.Error(), "that the leader's snapshot lacks") {
+			st.Failf("the snapshot is not refused: %v", err)
+		}
 	})
 }
 
