@@ -99,6 +99,9 @@ func redact(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	for _, st := range statuses {
 		st.Follow, st.Standbys = shownFollow(st.Follow, r.readsAll()), nil
 		st.Storage.SetAside = kv.SetAside{}
+		if !r.readsAll() || cmp.Or(r.home, defaultTenant).Shard != kv.DefaultTenant {
+			hideErrors(st)
+		}
 	}
 }
 
@@ -120,17 +123,21 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 				}
 			}
 		}
-		if st.Backups != nil && st.Backups.Problem != "" {
-			backups := *st.Backups
-			backups.Problem = hiddenProblem
-			st.Backups = &backups
-		}
-		st.Findings = slices.Clone(st.Findings)
-		for i := range st.Findings {
-			if f := &st.Findings[i]; health.QuotesError(f.Kind) {
-				fault, _, _ := strings.Cut(f.Cause, ": ")
-				f.Cause = fault + ": " + hiddenProblem
-			}
+	}
+}
+
+// hideErrors redacts the errors of the whole cluster.
+func hideErrors(st *kv.Status) {
+	if st.Backups != nil && st.Backups.Problem != "" {
+		backups := *st.Backups
+		backups.Problem = hiddenProblem
+		st.Backups = &backups
+	}
+	st.Findings = slices.Clone(st.Findings)
+	for i := range st.Findings {
+		if f := &st.Findings[i]; health.QuotesError(f.Kind) {
+			fault, _, _ := strings.Cut(f.Cause, ": ")
+			f.Cause = fault + ": " + hiddenProblem
 		}
 	}
 }

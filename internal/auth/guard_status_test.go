@@ -66,3 +66,13 @@ func TestFilesAndAddressesAreForRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestTenantSeesNoErrorOfTheCluster(t *testing.T) {
+	home := *defaultTenant
+	home.Shard = 1_000_001
+	st := kv.Status{Findings: []kv.Finding{{Kind: "backup_failing", Cause: "on n1: secret"}}}
+	redact(&rights{owner: true, home: &home}, nil, &st)
+	if cause := st.Findings[0].Cause; cause != "on n1: "+hiddenProblem {
+		t.Errorf("a finding shows %q", cause)
+	}
+}
