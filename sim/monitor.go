@@ -73,6 +73,7 @@ func (m *monitor) round() {
 	}
 	known := m.core.Cluster(in, m.facts())
 	m.clock.Round(known)
+	n.timers.SetSync(known.SlowestSync())
 	m.found = health.Find(known)
 	for _, t := range n.threads {
 		t.post(input{call: func(wire.Instant) { t.worker.Replicas().SetFindings(m.found) }})

@@ -194,7 +194,7 @@ groups:
       - alert: MiruvorNodeUnstable
         expr: |
           max by (job, node, kind) (
-            miruvor_findings{kind=~"node_restarting|node_starved|node_silent|disk_slow"}
+            miruvor_findings{kind=~"node_restarting|node_starved|node_silent|disk_slow|replica_lags"}
           ) > 0
         for: 5m
         labels: {severity: warning}

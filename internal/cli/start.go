@@ -183,7 +183,7 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 	}
 	if peers := srv.OutvotedBy(ctx); peers != nil {
 		err = errors.Join(err, srv.Stop(context.Background()))
-		if failure := server.PrepareRebuild(c, peers); failure != nil {
+		if failure := server.PrepareRebuild(&c.Node, peers); failure != nil {
 			return errors.Join(err, failure)
 		}
 		return errStartAgain

@@ -24,6 +24,8 @@ const (
 	comparePause  = 200 * time.Millisecond
 	// compareStall is how long Compare waits without any progress.
 	compareStall = 20 * timing.Commit
+	// startStall is that for a node that starts. It outlasts the wait for a node that is down.
+	startStall = 7 * timing.Commit
 )
 
 // compareProgress is a node's progress with the shards that it leads, and with its files.
@@ -54,10 +56,11 @@ func (c *comparer) answerDemand(query []byte, withFiles bool) []byte {
 			c.demanded[t] = rounds
 		}})
 	}
+	asked := time.Now().Add(-age)
 	p := compareProgress{
 		Shards:        map[kv.ShardID]shardProgress{},
-		Scrubbed:      !withFiles || c.scrubber.Demand(time.Now().Add(-age)),
-		ScrubbedBytes: c.scrubber.Bytes(), Damage: c.dataFacts().Damage,
+		Scrubbed:      !withFiles || c.engineFiles.Demand(asked) && c.logFiles.Demand(asked),
+		ScrubbedBytes: c.scrubbedBytes(), Damage: c.dataFacts().Damage,
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +81,7 @@ func (n *Node) Compare(ctx context.Context, progress func(done, all int)) (kv.Co
 	if err := n.Support().Check(feature.Comparisons); err != nil {
 		return kv.Comparison{}, kv.Because(kv.ErrInvalid, "%v", err)
 	}
-	return (&compareRun{node: n, topic: compareTopic}).do(ctx, progress)
+	return (&compareRun{node: n, topic: compareTopic, stall: compareStall}).do(ctx, progress)
 }
 
 // compareAtStart keeps the node unready until its replicas have caught up and were compared.
@@ -90,7 +93,8 @@ func (n *Node) compareAtStart() {
 	})
 	if caughtUp && n.Support().Has(feature.Comparisons) {
 		// A replica that differs is quarantined by the end, and the findings report it.
-		_, _ = (&compareRun{node: n, topic: replicasTopic}).do(n.stopping, func(int, int) {})
+		run := compareRun{node: n, topic: replicasTopic, stall: startStall}
+		_, _ = run.do(n.stopping, func(int, int) {})
 	}
 }
 
@@ -108,7 +112,7 @@ func (r *compareRun) do(ctx context.Context, progress func(done, all int)) (kv.C
 		}
 		result, shardsLeft, nodesLeft := r.result()
 		progress(result.Shards-shardsLeft, result.Shards)
-		if shardsLeft+nodesLeft == 0 || time.Since(moved) > n.cfg.Timers.Duration(compareStall) {
+		if shardsLeft+nodesLeft == 0 || time.Since(moved) > n.cfg.Timers.Duration(r.stall) {
 			return result, nil
 		}
 	}
@@ -119,6 +123,7 @@ func (r *compareRun) do(ctx context.Context, progress func(done, all int)) (kv.C
 type compareRun struct {
 	node   *Node
 	topic  string
+	stall  timing.Timeout
 	shards map[kv.ShardID]shardProgress
 	nodes  map[kv.NodeID]compareProgress
 }

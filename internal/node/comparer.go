@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,12 +25,13 @@ import (
 // CompareIntervalDefault is the default of Config.CompareInterval.
 const CompareIntervalDefault = 15 * time.Second
 
-// comparer does the reading and writing for worker.Comparisons, and scrubs the engine's files.
+// comparer does the reading and writing for worker.Comparisons, and scrubs the node's files.
 type comparer struct {
 	*resources
-	raiseAlarm  func(context.Context, kv.Alarm) (changed bool, err error)
-	scrubber    scrub.Scrubber
-	hashedBytes atomic.Int64
+	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
+	// The log has its own rounds, since those of a large engine take long.
+	engineFiles, logFiles scrub.Scrubber
+	hashedBytes           atomic.Int64
 	// unchecked is true until the comparison of Config.CompareAtStart has ended.
 	unchecked atomic.Bool
 	// saving has a token while a replica is set aside.
@@ -75,7 +77,7 @@ func (c *comparer) hash(t *thread, job *replica.HashJob) {
 
 // digest returns nil if the part can't be read.
 func (c *comparer) digest(job *replica.HashJob) (_ *compare.Digest, pause time.Duration) {
-	if c.scrubber.Damage() != nil {
+	if c.engineFiles.Damage() != nil {
 		return nil, 0 // the engine would fail there, though no client needs the data
 	}
 	began := time.Now()
@@ -126,10 +128,8 @@ func (c *comparer) setAside(t *thread, job *replica.AsideJob) {
 
 // run scrubs, and follows the state of the workers, until the node stops.
 func (c *comparer) run() {
-	s := &c.scrubber
-	s.FS, s.Engine = c.dir.FS, c.engine.(engine.FileLister)
-	s.Interval, s.Pause = c.cfg.CompareInterval, c.pause
-	c.running.Go(func() { s.Run(c.stopping) })
+	c.scrub(&c.engineFiles, c.engine.(engine.FileLister))
+	c.scrub(&c.logFiles, c.raftlog)
 	for sleep(c.stopping, time.Second) {
 		facts, kept := c.survey(), aside.Status(c.dir)
 		c.mu.Lock()
@@ -145,6 +145,13 @@ func (c *comparer) run() {
 		}
 	}
 }
+
+func (c *comparer) scrub(s *scrub.Scrubber, source engine.FileLister) {
+	s.FS, s.Source, s.Interval, s.Pause = c.dir.FS, source, c.cfg.CompareInterval, c.pause
+	c.running.Go(func() { s.Run(c.stopping) })
+}
+
+func (c *comparer) scrubbedBytes() int64 { return c.engineFiles.Bytes() + c.logFiles.Bytes() }
 
 func (c *comparer) survey() (facts health.DataFacts) {
 	for _, t := range c.threads.get() {
@@ -185,8 +192,9 @@ func (c *comparer) dataFacts() health.DataFacts {
 	c.mu.Unlock()
 	f.Quarantined = f.Quarantined[:min(len(f.Quarantined), health.DataShardsMax)]
 	f.Disputes = f.Disputes[:min(len(f.Disputes), health.DataShardsMax)]
+	f.Lagging = f.Lagging[:min(len(f.Lagging), health.DataShardsMax)]
 	f.Overdue = f.Overdue[:min(len(f.Overdue), health.DataShardsMax)]
-	if err := c.scrubber.Damage(); err != nil {
+	if err := cmp.Or(c.engineFiles.Damage(), c.logFiles.Damage()); err != nil {
 		f.Damage = brief(err)
 	}
 	return f
@@ -206,7 +214,7 @@ func (c *comparer) setAsideStatus() kv.SetAside {
 
 func (s sink) comparisons(c *comparer) {
 	s.put(comparedBytes, float64(c.hashedBytes.Load()))
-	s.put(scrubbedBytes, float64(c.scrubber.Bytes()))
+	s.put(scrubbedBytes, float64(c.scrubbedBytes()))
 	kept := c.setAsideStatus()
 	if kept.Directory != "" {
 		kept.Replicas++

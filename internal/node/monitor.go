@@ -165,6 +165,7 @@ func (m *monitor) publish(in *health.Measured) {
 	cluster, listeners := m.core.Cluster(in, own), m.listeners
 	m.mu.Unlock()
 	m.compareClocks(cluster)
+	m.node.cfg.Timers.SetSync(cluster.SlowestSync())
 	found := health.Find(cluster)
 	m.node.found.Store(&found)
 	if len(found)+len(before) > 0 {

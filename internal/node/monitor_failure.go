@@ -21,7 +21,6 @@ const (
 	announceMax = 500 * time.Millisecond
 )
 
-// reasonOf returns "" if a failure is no fault of the node's data or disk, such as its removal.
 func reasonOf(err error) health.Reason {
 	switch {
 	case errors.Is(err, replica.ErrOldCopy):
@@ -34,14 +33,14 @@ func reasonOf(err error) health.Reason {
 		errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return health.DiskError
 	}
-	return ""
+	return health.OtherError
 }
 
 // announce tells the peers why the node stops.
 func (m *monitor) announce(cause error) {
 	n := m.node
 	f := health.Failure{Node: n.self.ID, Started: m.facts().Started, Reason: reasonOf(cause)}
-	if f.Reason == "" {
+	if errors.Is(cause, ErrRemoved) {
 		return
 	}
 	query, _ := json.Marshal(f) // numbers and strings always have a JSON form

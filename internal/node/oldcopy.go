@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -33,6 +34,14 @@ func (t *thread) stopForOldCopy() {
 	}
 	t.inbox.close()
 	t.refuseAll()
+}
+
+// publishDoubt tells all threads what the one of the system shard knows.
+func (t *thread) publishDoubt(now wire.Instant) {
+	doubts := &t.node.doubtsHistory
+	if t.index == 0 && doubts.Load() != t.worker.DoubtsHistory(now) {
+		doubts.Store(!doubts.Load())
+	}
 }
 
 // failForHistory ends all workers, since each may have a part of the other history.

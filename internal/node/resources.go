@@ -37,6 +37,8 @@ type resources struct {
 	wall wallClock
 	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
+	// doubtsHistory is worker.Worker.DoubtsHistory.
+	doubtsHistory atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.
 	ownRemovals atomic.Int32
 	// running counts the node's own goroutines; stopping ends them, stopped is closed

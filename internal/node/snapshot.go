@@ -138,7 +138,7 @@ func (d *snapshotSender) receive(
 	h *wire.SnapshotHeader, pairs iter.Seq2[transport.Pair, error],
 ) error {
 	threads := d.threads.get()
-	if len(threads) == 0 {
+	if len(threads) == 0 || d.doubtsHistory.Load() && h.Shard != kv.SystemShard {
 		return kv.ErrNotReady
 	}
 	t := threads[worker.Slot{Count: len(threads)}.Of(h.Shard)]

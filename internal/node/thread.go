@@ -104,6 +104,7 @@ func (t *thread) run() {
 		took := time.Duration(t.clock.now() - now)
 		t.stopwatch.EndPass(took)
 		eff.AddPass(took)
+		t.publishDoubt(now)
 		t.carryOut(eff)
 		timer.set(now, eff.WakeAt)
 	}
@@ -135,7 +136,8 @@ func (t *thread) handle(now wire.Instant, e *input) {
 		e.run(now, t.worker)
 	}
 	for i := range e.messages {
-		if !t.sheds(&e.messages[i]) {
+		m := &e.messages[i]
+		if !t.sheds(m) && !(t.node.doubtsHistory.Load() && worker.MayMixHistories(m)) {
 			t.worker.Receive(now, e.from, e.messages[i])
 		}
 	}

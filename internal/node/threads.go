@@ -127,6 +127,7 @@ func (n *Node) startThreads() error {
 		w.Replicas().SetFounders(n.cfg.Cluster.layout().Nodes, identity.FoundingLevel())
 		w.Replicas().Campaign()
 		t.worker, list[i] = w, t
+		t.publishDoubt(n.cfg.hooks.clock())
 		t.clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,

@@ -5,25 +5,34 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
-	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 // OutvotedBy is node.Node.OutvotedBy. Call it after a failure, and before Stop.
 func (s *Server) OutvotedBy(ctx context.Context) (peers []string) { return s.node.OutvotedBy(ctx) }
 
-// PrepareRebuild sets the data of a stopped server aside, and changes c so that it joins peers.
-func PrepareRebuild(c *config.Resolved, peers []string) error {
-	if err := datadir.CheckUnlocked(vfs.Default, c.Node.Dir); err != nil {
+// PrepareRebuild sets the data of a stopped server aside. At its next start it joins peers.
+func PrepareRebuild(c *node.Config, peers []string) error {
+	if err := datadir.CheckUnlocked(vfs.Default, c.Dir); err != nil {
 		return err
 	}
-	to, err := (&datadir.Dir{Path: c.Node.Dir, FS: vfs.Default}).SetContentsAside()
+	to, err := dirOf(c).SetDataAside(peers)
 	if err != nil {
-		return datadir.Explain(c.Node.Dir, err)
+		return datadir.Explain(c.Dir, err)
 	}
-	c.Node.Logger.Warn("the node starts again, and gets its data from the majority", "kept_in", to)
-	cl := &c.Node.Cluster
-	cl.Join, cl.Members, cl.Hints = peers, nil, nil
-	cl.MustExist, cl.MayFound, cl.Recorded = true, false, false
+	c.Logger.Warn("the node starts again, and gets its data from the majority", "kept_in", to)
 	return nil
+}
+
+func dirOf(c *node.Config) *datadir.Dir { return &datadir.Dir{Path: c.Dir, FS: vfs.Default} }
+
+// continueRebuild makes a node join after PrepareRebuild, whatever its settings say.
+func continueRebuild(c *node.Config) error {
+	peers, err := dirOf(c).PeersToRejoin()
+	if cl := &c.Cluster; peers != nil {
+		cl.Join, cl.Members, cl.Hints = peers, nil, nil
+		cl.MustExist, cl.MayFound, cl.Recorded = true, false, false
+	}
+	return err
 }

@@ -103,12 +103,18 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	c.Node.Version, c.Node.Listener = Version(), o.Listeners.Peer
 	c.Node.Backups.Temp = snapshotDir(&c.Node)
+	if err := continueRebuild(&c.Node); err != nil {
+		return err
+	}
 	if o.Prepare != nil {
 		if err := o.prepare(ctx, &c); err != nil {
 			return err
 		}
 	}
 	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
+		return err
+	}
+	if err := dirOf(&c.Node).EndRejoin(); err != nil {
 		return err
 	}
 	s.node.KeepEvents(o.events)

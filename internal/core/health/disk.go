@@ -53,12 +53,20 @@ type Disk struct {
 	Latency time.Duration `json:"latency,omitzero"`
 	// Stalls counts the recent syncs that took StallMin.
 	Stalls int `json:"stalls,omitzero"`
-	// LastStall is how long the last sync took, if there were several stalls.
-	LastStall time.Duration `json:"last,omitzero"`
+	// Recent is how long the last sync took.
+	Recent time.Duration `json:"recent,omitzero"`
 }
 
 // delay is how long a write should be expected to wait, at least.
-func (d Disk) delay() time.Duration { return max(d.Waiting, d.LastStall) }
+func (d Disk) delay() time.Duration { return max(d.Waiting, d.lastStall()) }
+
+// lastStall is Recent, if there were several stalls.
+func (d Disk) lastStall() time.Duration {
+	if d.Stalls > 1 {
+		return d.Recent
+	}
+	return 0
+}
 
 // diskMeter makes the facts of a disk.
 type diskMeter struct{ means, longest window[time.Duration] }
@@ -70,9 +78,7 @@ func (m *diskMeter) round(w Writes, p *pauseMeter) Disk {
 	m.means.push(w.Mean)
 	m.longest.push(w.Longest)
 	d := Disk{Waiting: p.limit(w.Waiting), Stalls: m.longest.repeats(StallMin)}
-	if d.Stalls > 1 {
-		d.LastStall = cmp.Or(m.longest[:]...)
-	}
+	d.Recent = cmp.Or(m.longest[:]...)
 	samples := slices.DeleteFunc(slices.Clone(m.means[:sampleRounds]),
 		func(mean time.Duration) bool { return mean == 0 })
 	if slices.Sort(samples); len(samples) >= samplesMin {
@@ -120,7 +126,7 @@ func findSlowDisks(c *Cluster) (found Findings) {
 				continue
 			}
 			severity := kv.SeverityDegraded
-			if 2*d.LastStall >= c.hungAfter() { // a write may wait for two syncs
+			if 4*d.lastStall() >= c.hungAfter() { // a write may wait for two syncs in two shards
 				severity = kv.SeverityFailed
 			}
 			found = append(found, kv.Finding{
@@ -161,11 +167,22 @@ func (c *Cluster) anotherWorks(node kv.NodeID) bool {
 func (c *Cluster) mostWork() bool {
 	working := 0
 	for _, r := range c.Reports {
-		if !r.Missing && (r.Facts == nil || r.Facts.isPrompt()) {
+		f := r.Facts
+		if !r.Missing && (f == nil || f.isPrompt() && f.Disks[LogDisk].Recent < slowMin) {
 			working++
 		}
 	}
 	return 2*working > len(c.Reports)
+}
+
+// SlowestSync returns the argument of timing.Timers.SetSync.
+func (c *Cluster) SlowestSync() (slowest time.Duration) {
+	for r := range c.reporting {
+		if d := r.Facts.Disks[LogDisk]; max(d.Recent, d.Waiting) < c.hungAfter() {
+			slowest = max(slowest, d.Recent)
+		}
+	}
+	return slowest
 }
 
 func (f *Facts) isPrompt() bool {

@@ -22,9 +22,9 @@ func TestLongSyncs(t *testing.T) {
 		kind          kv.FindingKind
 		leads, counts bool
 	}{
-		"alone":             {diskAfter(3, StallMin), &Facts{}, DiskSlow, false, true},
-		"first in a spell":  {diskAfter(3, StallMin), diskAfter(1, StallMin), DiskSlow, true, true},
-		"too slow to serve": {diskAfter(3, 3*time.Second), &Facts{}, DiskSlow, false, false},
+		"alone":             {diskAfter(4, slowMin), &Facts{}, DiskSlow, false, true},
+		"first in a spell":  {diskAfter(4, slowMin), diskAfter(1, slowMin), DiskSlow, true, true},
+		"too slow to serve": {diskAfter(3, StallMin), &Facts{}, DiskSlow, false, false},
 		"between two hangs": {diskAfter(2, 6*time.Second), &Facts{}, DiskHung, false, false},
 	} {
 		found := Find(&Cluster{Self: 1, Reports: []Report{

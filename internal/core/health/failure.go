@@ -25,6 +25,7 @@ const (
 	OtherHistory Reason = "other_history"
 	CorruptData  Reason = "corrupt_data"
 	DiskError    Reason = "disk_error"
+	OtherError   Reason = "other_error"
 )
 
 var reasons = map[Reason]struct{ cause, remedy string }{
@@ -45,6 +46,7 @@ var reasons = map[Reason]struct{ cause, remedy string }{
 		"its disk has failed, is full or is read-only",
 		"miruvor events has the error. Mend the disk, and start the node again.",
 	},
+	OtherError: {"an error has ended it", "miruvor events has the error."},
 }
 
 // Failed takes a peer's failure. It is a finding until another process of that node answers.

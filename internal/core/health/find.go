@@ -22,6 +22,7 @@ var rules = []struct {
 	{findSlowDisks, []kv.FindingKind{DiskSlow}},
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
 	{findSlowLinks, []kv.FindingKind{LinkSlow}},
+	{findLagging, []kv.FindingKind{ReplicaLags}},
 	{findUnsoundData, []kv.FindingKind{
 		ReplicaDiffers, ReplicasDisagree, ComparisonOverdue, HistoriesMixed, FileDamaged,
 	}},

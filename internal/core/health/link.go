@@ -28,8 +28,9 @@ var linkFaults = []kv.Finding{
 	},
 	{
 		Kind: LinkMTU, Severity: kv.SeverityFailed,
-		Cause:  "loses long packets, while short ones pass",
-		Remedy: "Correct the MTU of the interfaces and tunnels, and let ICMP pass.",
+		Cause: "loses long packets, while short ones pass",
+		Remedy: "Correct the MTU of the interfaces and tunnels, and let ICMP pass. If that is " +
+			"right, look for a saturated link.",
 	},
 }
 
@@ -111,7 +112,7 @@ func (fs Findings) withoutSymptoms() Findings {
 	for _, f := range fs {
 		best[pair{f.Node, f.Peer}] = max(best[pair{f.Node, f.Peer}], rank(f))
 	}
-	return slices.DeleteFunc(fs, func(f kv.Finding) bool {
+	return slices.DeleteFunc(fs.withoutExplainedLag(), func(f kv.Finding) bool {
 		ofEnds := max(best[pair{f.Node}], best[pair{f.Peer}])
 		return rank(f) > 0 && (rank(f) < best[pair{f.Node, f.Peer}] || f.Peer != 0 && ofEnds > 0)
 	})

@@ -27,9 +27,14 @@ func findMissing(c *Cluster) (found Findings) {
 			})
 		}
 	}
-	if len(silent) > 0 && c.isCutOff() {
+	switch {
+	case len(silent) == 0, c.reportOf(c.Self).Facts.Paused >= starvedMin:
+		return found // its own pauses may outlast its probes
+	case len(silent) == 1 && len(found) > 0 && len(found) == len(c.Reports)-2:
+		return append(found, c.silentPair(silent[0]))
+	case c.isCutOff():
 		silent = []kv.NodeID{c.Self} // more likely than a fault of all others
-	} else if len(c.Reports) > 2 && len(c.heardBy(c.Self)) == 0 {
+	case len(c.Reports) > 2 && len(c.heardBy(c.Self)) == 0:
 		silent = nil // in a few rounds this node has a witness, or is cut off
 	}
 	for _, node := range silent {
@@ -41,6 +46,17 @@ func findMissing(c *Cluster) (found Findings) {
 		})
 	}
 	return found
+}
+
+// silentPair is for the only peer that runs. No third node can tell which is at fault.
+func (c *Cluster) silentPair(peer kv.NodeID) kv.Finding {
+	a, b := min(c.Self, peer), max(c.Self, peer)
+	return kv.Finding{
+		Kind: NodeSilent, Node: a, Peer: b, Severity: kv.SeverityFailed,
+		Cause: c.nameOf(peer) + " is connected to " + c.nameOf(c.Self) + ", but does not answer: " +
+			"it hangs or keeps freezing, or the network between them has a fault",
+		Remedy: "Look at its log, and at the MTU and the firewalls of both.",
+	}
 }
 
 // isLost reports whether a node answers neither this one nor those that do.

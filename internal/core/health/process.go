@@ -21,6 +21,8 @@ const (
 	// long as another one.
 	starvedMin    = windowRounds * Interval / 6
 	starvedFactor = 5
+	// With frozenMin it is named in any case.
+	frozenMin = windowRounds * Interval / 2
 	// spellMax is how long the workers of all nodes may be stuck before restarts are worth a try.
 	spellMax = time.Minute
 	// restartsWithin is the time in which repeatsMin restarts are a finding. It ends when the
@@ -99,9 +101,15 @@ func findStuckWorkers(c *Cluster) (found Findings) {
 
 func findStarved(c *Cluster) (found Findings) {
 	for r := range c.reporting {
-		if c.isStarved(r) {
+		severity := kv.SeverityDegraded
+		if !c.isStarved(r) {
+			severity = kv.SeverityWarning
+		} else if r.Facts.Paused >= frozenMin {
+			severity = kv.SeverityFailed
+		}
+		if c.isStarved(r) || r.Facts.Paused >= frozenMin {
 			found = append(found, kv.Finding{
-				Kind: NodeStarved, Node: r.Node, Severity: kv.SeverityDegraded,
+				Kind: NodeStarved, Node: r.Node, Severity: severity,
 				Cause: fmt.Sprintf("%s keeps freezing, or is starved of CPU: its process was "+
 					"paused for %v lately", r.Name, r.Facts.Paused.Round(time.Second)),
 				Remedy: "Look at its CPU limit, at swapping, and at the load of its machine.",

@@ -30,6 +30,8 @@ type DataFacts struct {
 	// Disputes are of shards that the node leads.
 	Disputes []Dispute    `json:"disputes,omitempty"`
 	Overdue  []kv.ShardID `json:"overdue,omitempty"`
+	// Lagging replicas hear their leaders, but get the entries late.
+	Lagging []kv.ShardID `json:"lagging,omitempty"`
 	// MapAhead means that the node leads the system shard, which lacks the shard map in use.
 	MapAhead bool `json:"map_ahead,omitempty"`
 	// Damage describes a file that fails its checksum.
@@ -71,8 +73,9 @@ func findUnsoundData(c *Cluster) (found Findings) {
 			found = append(found, kv.Finding{
 				Kind: FileDamaged, Node: r.Node, Severity: kv.SeverityDegraded,
 				Cause: r.Name + " has a damaged file: " + data.Damage,
-				Remedy: "It stops when it needs that data. Check its disk, stop it, and run " +
-					"miruvor rebuild. On a single node, take a backup now, and restore it.",
+				Remedy: "It fails when it needs that data, or at its next start. Check its disk, " +
+					"stop it, and run miruvor rebuild. If most nodes have such a file, stop " +
+					"none: take a backup now, and restore it.",
 			})
 		}
 	}
@@ -82,7 +85,7 @@ func findUnsoundData(c *Cluster) (found Findings) {
 func differs(r *Report, shard kv.ShardID) kv.Finding {
 	f := kv.Finding{
 		Kind: ReplicaDiffers, Node: r.Node, Shard: &shard, Severity: kv.SeverityFailed,
-		Cause: fmt.Sprintf("the replica of shard %d on %s differs from the majority, and has "+
+		Cause: fmt.Sprintf("the replica of shard %d on %s differs from the others, and has "+
 			"stopped serving", uint32(shard), r.Name),
 		Remedy: "It is set aside and rebuilt by itself, once a majority of the others agrees. " +
 			"To find the cause, see docs/guide/compare.md.",

@@ -42,7 +42,7 @@ type ackCheck struct {
 // checkHistory checks a message before Raft gets it, and reports whether Raft may. For an
 // append after the applied index, the usual one, it only compares numbers.
 func (r *Replica) checkHistory(now wire.Instant, from *wire.Raft) bool {
-	if !r.members.catchUp.done && r.role.lead == 0 && r.rivals.ignoresOutdated(from) {
+	if !r.members.catchUp.done && r.role.lead == 0 && r.rivals.ignoresOutdated(now, from) {
 		return false
 	}
 	m := from.Msg

@@ -30,6 +30,8 @@ type rivals struct {
 type outdatedLeader struct {
 	term        uint64
 	first, last wire.Instant
+	// until is when the last one no longer counts, by this node's clock.
+	until wire.Instant
 }
 
 // rivalTimeout is enough for several elections.
@@ -61,7 +63,7 @@ func (rs *rivals) admit(m *wire.Raft) bool {
 // reports whether a message is from one that should have been deposed. An answer would do that, and
 // this replica could then impose its history on a majority. Without a majority, the leader steps
 // down within two election timeouts. If it stays, this panics.
-func (rs *rivals) ignoresOutdated(m *wire.Raft) bool {
+func (rs *rivals) ignoresOutdated(now wire.Instant, m *wire.Raft) bool {
 	term, kind := m.Msg.GetTerm(), m.Msg.GetType()
 	if term >= rs.state.applied.Term || kind != raftpb.MsgApp && kind != raftpb.MsgHeartbeat {
 		return false
@@ -73,7 +75,7 @@ func (rs *rivals) ignoresOutdated(m *wire.Raft) bool {
 	if term != o.term || m.Stamp-o.last > election/2 {
 		*o = outdatedLeader{term: term, first: m.Stamp}
 	}
-	if o.last = m.Stamp; o.last-o.first > rs.timeout(rivalTimeout) {
+	if o.last, o.until = m.Stamp, now+election; o.last-o.first > rs.timeout(rivalTimeout) {
 		panic(fmt.Errorf("%w: shard %v, replica %d, term %d: it has applied an entry of term %d, "+
 			"but the leader keeps a majority", ErrDiverged, rs.cfg.Shard, rs.id, term,
 			rs.state.applied.Term))
@@ -91,3 +93,9 @@ func (rs *rivals) tick(now wire.Instant, _ *Output) {
 }
 
 func (rs *rivals) pending() bool { return rs.undecided != nil }
+
+// DoubtsHistory reports whether the replica has not caught up since its start, and has signs of
+// another history than its leader's.
+func (r *Replica) DoubtsHistory(now wire.Instant) bool {
+	return !r.members.catchUp.done && (r.rivals.undecided != nil || now < r.rivals.outdated.until)
+}

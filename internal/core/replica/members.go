@@ -38,6 +38,7 @@ type Members struct {
 	// now is the time of the last tick as a leader.
 	now        wire.Instant
 	catchUp    catchUp
+	lateness   lateness
 	steadiness steadiness
 	// unfit has the nodes that should not lead, by the findings of package health.
 	unfit []kv.NodeID

@@ -281,6 +281,8 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 			if m.ClosedIndex > 0 {
 				r.members.catchUp.heard(now, m.ClosedIndex)
 				r.members.noteApplied(now)
+				received := max(r.outbox.acks.last, r.state.applied.Index)
+				r.members.measureLag(now, m.ClosedIndex, received)
 			}
 		}
 	case raftpb.MsgTimeoutNow:

@@ -47,6 +47,8 @@ func (g *group) tickRaft() {
 	}
 	if c.openedIn == g.role.term { // a start need not wait: a pre-vote disturbs no leader
 		election = min(election, timing.ElectionDefault)
+	} else if voting := g.cfg.Timing.Voting(); voting > election && g.isVoting() {
+		election = voting
 	}
 	interval := election / timing.ElectionTicks
 	if c.elapsed += g.cfg.Timing.Settings().Tick(); c.elapsed >= interval {
@@ -60,6 +62,12 @@ func (g *group) tickRaft() {
 			g.broken(g.state.applied.Index, "raft refuses to send heartbeats: %v", err)
 		}
 	}
+}
+
+// isVoting reports whether the replica has voted, and waits for the result.
+func (g *group) isVoting() bool {
+	st := g.raft.BasicStatus()
+	return st.Lead == 0 && st.GetVote() != 0 && st.RaftState != raft.StatePreCandidate
 }
 
 // electionTicks returns a worker's ticks in an election timeout, or in the default one if that is

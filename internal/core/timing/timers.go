@@ -30,6 +30,8 @@ type Timers struct {
 	settings Settings
 	// roundTrip is that to the farthest peer.
 	roundTrip atomic.Int64
+	// sync is that of SetSync.
+	sync atomic.Int64
 
 	mu    sync.Mutex
 	peers map[kv.NodeID]*peer
@@ -85,6 +87,18 @@ func (t *Timers) ElectionWith(id kv.NodeID) time.Duration {
 		return max(election, electionRoundTrips*p.roundTrip())
 	}
 	return election
+}
+
+// SetSync sets how long the slowest log of the cluster that works takes to sync.
+func (t *Timers) SetSync(d time.Duration) { t.sync.Store(int64(d)) }
+
+// Voting returns the least time that an election needs. A vote may wait for a sync in progress, and
+// then for its own.
+func (t *Timers) Voting() time.Duration {
+	if t == nil {
+		return 0
+	}
+	return 3 * time.Duration(t.sync.Load())
 }
 
 // Duration stretches a timeout by as much as the election timeout exceeds its default.

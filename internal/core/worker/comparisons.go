@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/compare"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -47,7 +48,7 @@ type turns struct {
 
 // ComparisonState lists the shards whose replica here needs attention.
 type ComparisonState struct {
-	Quarantined, Overdue []kv.ShardID
+	Quarantined, Overdue, Lagging []kv.ShardID
 	// Disputed has the nodes whose replicas differ without a majority.
 	Disputed map[kv.ShardID][]kv.NodeID
 	// MapAhead is health.DataFacts.MapAhead.
@@ -60,6 +61,7 @@ type ComparisonState struct {
 func (s ComparisonState) AddTo(facts *health.DataFacts) {
 	facts.Quarantined = append(facts.Quarantined, s.Quarantined...)
 	facts.MapAhead = facts.MapAhead || s.MapAhead
+	facts.Lagging = append(facts.Lagging, s.Lagging...)
 	facts.Overdue = append(facts.Overdue, s.Overdue...)
 	for _, id := range slices.Sorted(maps.Keys(s.Disputed)) {
 		dispute := health.Dispute{Shard: id, Nodes: s.Disputed[id]}
@@ -139,6 +141,8 @@ func (cs *Comparisons) survey(now wire.Instant) {
 			cs.state.Quarantined = append(cs.state.Quarantined, shard)
 		case len(c.Disputed()) > 0:
 			cs.state.Disputed[shard] = c.Disputed()
+		case r.Members().IsLagging(now):
+			cs.state.Lagging = append(cs.state.Lagging, shard)
 		case now-max(c.ComparedAt(), cs.excusedAt[r]) > wire.Instant(limit):
 			cs.state.Overdue = append(cs.state.Overdue, shard)
 		}
@@ -155,8 +159,8 @@ func (cs *Comparisons) isMapAhead() bool {
 	if sys == nil || !sys.Leading() {
 		return false
 	}
-	stored := sys.ClusterMap().Current()
-	return stored != nil && cs.replicas.rpc.Map().NewerThan(stored)
+	stored, err := placement.StoredVersion(cs.cfg.Engine)
+	return err == nil && cs.replicas.rpc.Map().Version() > stored
 }
 
 // advance ends the current turn if it can, and begins the next.

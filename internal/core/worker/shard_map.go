@@ -5,7 +5,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
-	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -57,17 +56,6 @@ func (w *Worker) learnMap(now wire.Instant) {
 	if sys.Leading() {
 		w.system.announceMap(sys, &w.effects.Effects)
 	}
-}
-
-// mapHoldTime is enough for a replica to find that it has another history than the majority.
-const mapHoldTime = 15 * timing.Commit
-
-// holdsMap reports whether the node's map may be of a history that the others have lost. They would
-// never replace it with their own, whose version is lower.
-func (w *Worker) holdsMap(now wire.Instant) bool {
-	sys := w.Replica(kv.SystemShard)
-	return w.cfg.Restarted && now < w.openedAt+w.cfg.Timing.Of(mapHoldTime) &&
-		sys != nil && sys.Members().Joining()
 }
 
 // serveMap answers a request for the newest map here, with the map if it is newer than the known

@@ -263,7 +263,9 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 	}
 	switch to := kv.ReplicaID(m.Msg.GetTo()); {
 	case to > r.ID():
-		w.lifecycle.removeReplaced(r)
+		if !isVoteRequest(m) || !r.HearsLeader(now) { // a candidate may be of another history
+			w.lifecycle.removeReplaced(r)
+		}
 		return
 	case to < r.ID():
 		return // for an earlier replica of this node

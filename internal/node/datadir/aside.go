@@ -34,14 +34,19 @@ func AsideName(files vfs.FS, path string) (string, error) {
 // SetContentsAside leaves the directory where it is. The description is moved last: if
 // the move is interrupted, the directory is refused and a rebuild can be repeated.
 func (d *Dir) SetContentsAside() (string, error) {
+	to, err := d.makeAsideDir()
+	if err != nil {
+		return "", err
+	}
+	return to, d.MoveAll(d.Path, to)
+}
+
+func (d *Dir) makeAsideDir() (string, error) {
 	to, err := AsideName(d.FS, d.Join(AsideDir))
 	if err != nil {
 		return "", err
 	}
-	if err := d.FS.MkdirAll(to, 0o700); err != nil {
-		return "", err
-	}
-	return to, d.MoveAll(d.Path, to)
+	return to, d.FS.MkdirAll(to, 0o700)
 }
 
 // MustStay reports whether miruvor etcd shares the directory with other programs.
@@ -67,13 +72,17 @@ func (d *Dir) MoveAll(from, to string) error {
 			names = append(slices.Delete(names, at, at+1), last)
 		}
 	}
-	for _, name := range names {
-		if err == nil {
-			err = d.FS.Rename(d.FS.PathJoin(from, name), d.FS.PathJoin(to, name))
-		}
-	}
 	if err != nil {
 		return err
+	}
+	return d.move(names, from, to)
+}
+
+func (d *Dir) move(names []string, from, to string) error {
+	for _, name := range names {
+		if err := d.FS.Rename(d.FS.PathJoin(from, name), d.FS.PathJoin(to, name)); err != nil {
+			return err
+		}
 	}
 	return errors.Join(d.Sync(to), d.Sync(from))
 }

@@ -1,5 +1,5 @@
-// Package scrub reads an engine's files from the disk and verifies their checksums, so that damage
-// is found before a request needs the data. It bypasses all caches, and changes nothing.
+// Package scrub reads the files of an engine or a log from the disk and verifies their checksums,
+// so that damage is found before the data is needed. It changes nothing.
 package scrub
 
 import (
@@ -40,7 +40,7 @@ var (
 // safe for concurrent use, and don't block.
 type Scrubber struct {
 	FS     vfs.FS
-	Engine engine.FileLister
+	Source engine.FileLister
 	// Interval is the time between two rounds, and before the first.
 	Interval time.Duration
 	// Pause returns how long to wait after a read.
@@ -97,7 +97,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 
 func (s *Scrubber) round(ctx context.Context) {
 	began, buf := time.Now(), directio.Buffer(chunkBytes)
-	files, err := s.Engine.Files()
+	files, err := s.Source.Files()
 	complete, found := err == nil, map[string]error{}
 	for _, i := range rand.Perm(len(files)) { // so that restarts starve none
 		switch err := s.check(ctx, &files[i], buf); {

@@ -211,6 +211,52 @@ func TestSlowSpellEverywhereMakesNoneUnready(t *testing.T) {
 	})
 }
 
+func TestSlowDisksEverywhereMoveNoLeader(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		l := st.leader(1)
+		st.Wait(20 * time.Second)
+		term := l.Replica(1).Term()
+		for _, h := range st.nodes {
+			h.SlowDisk(900 * time.Millisecond)
+			st.Wait(time.Second)
+		}
+		if st.Wait(30 * time.Second); l.Replica(1).Term() != term {
+			st.Failf("the term has risen from %d to %d", term, l.Replica(1).Term())
+		}
+	})
+}
+
+func TestElectionWaitsForSlowDisk(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		l := st.leader(1)
+		st.others(l)[0].SlowDisk(1800 * time.Millisecond)
+		st.Wait(10 * time.Second)
+		l.Kill()
+		st.Until("a leader", 20*time.Second, func() bool { return st.leaderOf(1) != nil })
+	})
+}
+
+// The follower gets heartbeats and probes, but no entries.
+func TestLaggingReplicaDoesNotCount(t *testing.T) {
+	set := comparingEvery(time.Hour)
+	set.health = true
+	prove(t, set, func(st *cluster) {
+		sick := st.others(st.leader(1))[0]
+		st.Wait(time.Second)
+		st.Drop = func(m *sim.Message) bool {
+			return m.To == sick.ID && m.RaftOf(1) != nil && len(m.Raft.Msg.GetEntries()) > 0
+		}
+		st.leader(1).put("a", "1")
+		st.Wait(10 * time.Second)
+		st.expectNamed(sick, health.ReplicaLags)
+		st.expectSurvival(rand.New(rand.NewPCG(1, 1)), sick, health.ReplicaLags)
+		st.Heal()
+		if st.Wait(5 * time.Second); len(health.Merge(st.statuses())) > 0 {
+			st.Failf("the finding outlasts the lag")
+		}
+	})
+}
+
 // No finding shows this fault: the preferred node fails only while it leads.
 func TestLeadershipReturnsEverLater(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {

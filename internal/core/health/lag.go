@@ -1,0 +1,38 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// ReplicaLags is the finding of a follower that would delay all writes if the quorum needed it.
+const ReplicaLags kv.FindingKind = "replica_lags"
+
+func findLagging(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		for _, shard := range r.Facts.Data.Lagging {
+			found = append(found, kv.Finding{
+				Kind: ReplicaLags, Node: r.Node, Shard: &shard, Severity: kv.SeverityFailed,
+				Cause: fmt.Sprintf("the replica of shard %d on %s does not keep up with its leader",
+					uint32(shard), r.Name),
+				Remedy: "Look at the throughput of its network link and of its disk, and at its " +
+					"CPU. Stop no other node until it has caught up.",
+			})
+		}
+	}
+	return found
+}
+
+// withoutExplainedLag drops the lag of nodes that have failed for a known cause.
+func (fs Findings) withoutExplainedLag() (rest Findings) {
+	isFailure := func(f kv.Finding) bool {
+		return f.Severity == kv.SeverityFailed && f.Shard == nil && f.Peer == 0
+	}
+	for _, f := range fs {
+		if f.Kind != ReplicaLags || !fs.any(f.Node, isFailure) {
+			rest = append(rest, f)
+		}
+	}
+	return rest
+}
