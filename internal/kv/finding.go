@@ -13,7 +13,7 @@ type Finding struct {
 	Severity Severity `json:"severity"`
 	// Unready is true if the node fails its health checks.
 	Unready bool `json:"unready,omitempty"`
-	// Widespread means that no majority is free of such a fault. An election could fail then.
+	// Widespread means that the node keeps leading: no other is better, or an election could fail.
 	Widespread bool `json:"widespread,omitempty"`
 	// Cause is a clause that names the node. Remedy has whole sentences.
 	Cause  string `json:"cause"`

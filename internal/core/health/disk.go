@@ -98,7 +98,7 @@ func findHungDisks(c *Cluster) (found Findings) {
 			}
 			found = append(found, kv.Finding{
 				Kind: DiskHung, Node: r.Node, Severity: kv.SeverityFailed,
-				Unready: c.anotherWorks(r.Node), Widespread: !c.mostWork(),
+				Unready: c.anotherWorks(r.Node), Widespread: c.isWidespread(r.Node, StallMin),
 				Cause: fmt.Sprintf("the disk of %s hangs: its %s has waited %v for a sync",
 					r.Name, diskNames[i], d.delay().Round(time.Second)),
 				Remedy: "Stop no other node. Look at the kernel's log and at the volume; if the " +
@@ -130,9 +130,10 @@ func findSlowDisks(c *Cluster) (found Findings) {
 				severity = kv.SeverityFailed
 			}
 			found = append(found, kv.Finding{
-				Kind: DiskSlow, Node: r.Node, Severity: severity, Widespread: !c.mostWork(),
-				Cause:  fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
-				Remedy: "Look for other programs that use it, a limit of the volume, or a defect.",
+				Kind: DiskSlow, Node: r.Node, Severity: severity,
+				Widespread: c.isWidespread(r.Node, slowMin),
+				Cause:      fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
+				Remedy:     "Look for other programs that use it, a limit of the volume, or a defect.",
 			})
 		}
 	}
@@ -163,16 +164,21 @@ func (c *Cluster) anotherWorks(node kv.NodeID) bool {
 	return false
 }
 
-// mostWork reports whether a majority could save its votes in time.
-func (c *Cluster) mostWork() bool {
-	working := 0
+// isWidespread reports whether a node with a fault should keep leading: no other one works and
+// syncs its log within a time, or most of those that run could not save a vote.
+func (c *Cluster) isWidespread(node kv.NodeID, within time.Duration) bool {
+	running, voting, hasBetter := 0, 0, false
 	for _, r := range c.Reports {
-		f := r.Facts
-		if !r.Missing && (f == nil || f.isPrompt() && f.Disks[LogDisk].Recent < slowMin) {
-			working++
+		if r.Missing {
+			continue
 		}
+		f := cmp.Or(r.Facts, &Facts{})
+		if running++; 2*max(f.Disks[LogDisk].delay(), f.Stuck) < c.hungAfter() {
+			voting++
+		}
+		hasBetter = hasBetter || r.Node != node && f.isPrompt() && f.Disks[LogDisk].Recent < within
 	}
-	return 2*working > len(c.Reports)
+	return !hasBetter || 2*voting <= running
 }
 
 // SlowestSync returns the argument of timing.Timers.SetSync.

@@ -36,3 +36,18 @@ func TestLongSyncs(t *testing.T) {
 		}
 	}
 }
+
+func TestHungEngineHandsOver(t *testing.T) {
+	hung, slow := &Facts{}, &Facts{}
+	hung.Disks[EngineDisk].Waiting, slow.Disks[EngineDisk].Stalls = time.Minute, 5
+	found := Find(&Cluster{Self: 1, Reports: []Report{
+		{Node: 1, Facts: hung},
+		{Node: 2, Facts: slow},
+		{Node: 3, Facts: &Facts{}},
+		{Node: 4, Missing: true},
+		{Node: 5, Missing: true},
+	}})
+	if found.MayLead(1) {
+		t.Errorf("it keeps leading: %+v", found)
+	}
+}

@@ -39,6 +39,8 @@ type Report struct {
 	Connected bool
 	// Smooth is true if its answers come, and there was no recent outage.
 	Smooth bool
+	// Freezes is true if it is missing, and was often paused by its last facts.
+	Freezes bool
 	// Failure is set if its last process has stopped by itself.
 	Failure Reason
 }

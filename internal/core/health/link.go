@@ -52,7 +52,7 @@ type pair [2]kv.NodeID
 func (c *Cluster) faultyLinks() map[pair]int {
 	runs := func(node kv.NodeID, fault kv.FindingKind) bool {
 		r := c.reportOf(node)
-		if r.Facts != nil && r.Facts.Paused >= starvedMin {
+		if r.Freezes || r.Facts != nil && r.Facts.Paused >= starvedMin {
 			return false
 		}
 		return c.isHeard(node) || fault != LinkBroken && (!r.Missing || r.Connected)

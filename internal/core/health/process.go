@@ -21,7 +21,7 @@ const (
 	// long as another one.
 	starvedMin    = windowRounds * Interval / 6
 	starvedFactor = 5
-	// With frozenMin it is named in any case.
+	// With frozenMin it has failed, whatever the others do.
 	frozenMin = windowRounds * Interval / 2
 	// spellMax is how long the workers of all nodes may be stuck before restarts are worth a try.
 	spellMax = time.Minute
@@ -88,7 +88,7 @@ func findStuckWorkers(c *Cluster) (found Findings) {
 			found = append(found, kv.Finding{
 				Kind: WorkerStuck, Node: r.Node, Severity: kv.SeverityFailed,
 				Unready:    c.anotherWorks(r.Node) || r.Facts.Stuck >= spellMax,
-				Widespread: !c.mostWork(),
+				Widespread: c.isWidespread(r.Node, StallMin),
 				Cause: fmt.Sprintf("a worker of %s is stuck: it has applied nothing for %v", r.Name,
 					r.Facts.Stuck.Round(time.Second)),
 				Remedy: "It may wait for its disk. If that works, end the node with SIGQUIT, " +
@@ -102,14 +102,12 @@ func findStuckWorkers(c *Cluster) (found Findings) {
 func findStarved(c *Cluster) (found Findings) {
 	for r := range c.reporting {
 		severity := kv.SeverityDegraded
-		if !c.isStarved(r) {
-			severity = kv.SeverityWarning
-		} else if r.Facts.Paused >= frozenMin {
+		if r.Facts.Paused >= frozenMin {
 			severity = kv.SeverityFailed
 		}
 		if c.isStarved(r) || r.Facts.Paused >= frozenMin {
 			found = append(found, kv.Finding{
-				Kind: NodeStarved, Node: r.Node, Severity: severity,
+				Kind: NodeStarved, Node: r.Node, Severity: severity, Widespread: !c.isStarved(r),
 				Cause: fmt.Sprintf("%s keeps freezing, or is starved of CPU: its process was "+
 					"paused for %v lately", r.Name, r.Facts.Paused.Round(time.Second)),
 				Remedy: "Look at its CPU limit, at swapping, and at the load of its machine.",
