@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -37,6 +38,10 @@ type outdatedLeader struct {
 // rivalTimeout is enough for several elections.
 const rivalTimeout = 8 * timing.Commit
 
+// followedFor is the time of wire.Raft.Followed. It does not depend on the leader's settings, so it
+// is always less than a follower's rivalTimeout.
+const followedFor = wire.Instant(2 * time.Second)
+
 // add notes the sender of a message that contradicts this replica.
 func (rs *rivals) add(now wire.Instant, m *raftpb.Message, cause error) {
 	if rs.causes == nil {
@@ -62,20 +67,21 @@ func (rs *rivals) admit(m *wire.Raft) bool {
 // ignoresOutdated is for a replica that has not caught up since its start, and knows no leader. It
 // reports whether a message is from one that should have been deposed. An answer would do that, and
 // this replica could then impose its history on a majority. Without a majority, the leader steps
-// down within two election timeouts. If it stays, this panics.
+// down by itself. If it keeps one, this panics.
 func (rs *rivals) ignoresOutdated(now wire.Instant, m *wire.Raft) bool {
 	term, kind := m.Msg.GetTerm(), m.Msg.GetType()
 	if term >= rs.state.applied.Term || kind != raftpb.MsgApp && kind != raftpb.MsgHeartbeat {
 		return false
 	}
-	o, election := &rs.outdated, wire.Instant(rs.electionTimeout())
-	if m.ClosedIndex == 0 || len(m.Msg.GetContext()) > 0 || term == o.term && m.Stamp <= o.last {
+	o := &rs.outdated
+	o.until = now + wire.Instant(rs.electionTimeout())
+	if !m.Followed || term == o.term && m.Stamp <= o.last {
 		return true
 	}
-	if term != o.term || m.Stamp-o.last > election/2 {
-		*o = outdatedLeader{term: term, first: m.Stamp}
+	if term != o.term || m.Stamp-o.last > followedFor {
+		o.term, o.first = term, m.Stamp
 	}
-	if o.last, o.until = m.Stamp, now+election; o.last-o.first > rs.timeout(rivalTimeout) {
+	if o.last = m.Stamp; o.last-o.first > rs.timeout(rivalTimeout) {
 		panic(fmt.Errorf("%w: shard %v, replica %d, term %d: it has applied an entry of term %d, "+
 			"but the leader keeps a majority", ErrDiverged, rs.cfg.Shard, rs.id, term,
 			rs.state.applied.Term))

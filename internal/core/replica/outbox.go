@@ -193,6 +193,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			msg.Lease = wire.Instant(lease)
 		}
 		if o.role.serving {
+			msg.Followed = !o.responsive(now, to.ID) && now < o.afterQuorum(followedFor)
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index
 		}
 	case raftpb.MsgHeartbeatResp:

@@ -57,6 +57,8 @@ type Raft struct {
 	// Allocated, in a heartbeat of the system shard, is the last revision that the
 	// oracle assigned. 0 is unknown.
 	Allocated kv.Revision
+	// Followed, in a heartbeat, means that a quorum has answered one of the last two seconds.
+	Followed bool
 	// Idle, in a heartbeat response, means that the follower is ready to go idle and
 	// supports Heartbeats.
 	Idle bool

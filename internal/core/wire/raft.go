@@ -19,6 +19,7 @@ const (
 	raftCopying     = 8<<2 | kindUint
 	raftCounting    = 9<<2 | kindUint
 	raftLease       = 10<<2 | kindUint
+	raftFollowed    = 11<<2 | kindUint
 )
 
 const (
@@ -72,6 +73,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendBool(buf, raftCopying, m.Copying)
 	buf = appendBool(buf, raftCounting, m.Counting)
 	buf = appendUint(buf, raftLease, uint64(m.Lease))
+	buf = appendBool(buf, raftFollowed, m.Followed)
 	return appendEnd(buf)
 }
 
@@ -105,6 +107,8 @@ func (r *reader) raft() *Raft {
 			out.Copying = r.bool()
 		case raftCounting:
 			out.Counting = r.bool()
+		case raftFollowed:
+			out.Followed = r.bool()
 		case raftLease:
 			out.Lease = Instant(r.uint())
 		default:

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
 	"go.etcd.io/raft/v3/raftpb"
@@ -226,6 +227,32 @@ func TestThirdDeposesNoMajority(t *testing.T) {
 		term := h.Replica(1).Term()
 		if third.expectStop("the leader keeps a majority"); h.Replica(1).Term() != term {
 			st.Failf("the term has risen from %d to %d", term, h.Replica(1).Term())
+		}
+	})
+}
+
+// A leader with a long election timeout stays for long without a majority.
+func TestDeposedLeaderShowsNoOtherHistory(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		old := st.leader(kv.SystemShard)
+		h := st.others(old)[0]
+		term := old.Replica(0).Term()
+		old.Kill()
+		st.Wait(3 * time.Second)
+		h.Flush()
+		for _, n := range st.others(old) {
+			n.Kill()
+		}
+		h.Start()
+		for range 200 {
+			beat := &wire.Raft{Stamp: h.Now(), ClosedIndex: 1, Msg: &raftpb.Message{
+				Type: raftpb.MsgHeartbeat.Enum(), Term: &term,
+				From: new(uint64(old.ID)), To: new(uint64(h.ID)),
+			}}
+			h.Worker().Receive(h.Now(), old.ID, wire.Message{Raft: beat})
+			if st.Wait(100 * time.Millisecond); !h.Worker().DoubtsHistory(h.Now()) {
+				st.Failf("the heartbeat was not taken for outdated")
+			}
 		}
 	})
 }
