@@ -59,7 +59,7 @@ func (c *comparer) answerDemand(query []byte, withFiles bool) []byte {
 	asked := time.Now().Add(-age)
 	p := compareProgress{
 		Shards:        map[kv.ShardID]shardProgress{},
-		Scrubbed:      !withFiles || c.engineFiles.Demand(asked) && c.logFiles.Demand(asked),
+		Scrubbed:      !withFiles || c.engineFiles.Demand(asked) && c.otherFiles.Demand(asked),
 		ScrubbedBytes: c.scrubbedBytes(), Damage: c.dataFacts().Damage,
 	}
 	c.mu.Lock()

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/aside"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/scrub"
 	"github.com/miruvor/miruvor/internal/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -29,9 +30,9 @@ const CompareIntervalDefault = 15 * time.Second
 type comparer struct {
 	*resources
 	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
-	// The log has its own rounds, since those of a large engine take long.
-	engineFiles, logFiles scrub.Scrubber
-	hashedBytes           atomic.Int64
+	// The other files have their own rounds, since those of a large engine take long.
+	engineFiles, otherFiles scrub.Scrubber
+	hashedBytes             atomic.Int64
 	// unchecked is true until the comparison of Config.CompareAtStart has ended.
 	unchecked atomic.Bool
 	// saving has a token while a replica is set aside.
@@ -128,8 +129,8 @@ func (c *comparer) setAside(t *thread, job *replica.AsideJob) {
 
 // run scrubs, and follows the state of the workers, until the node stops.
 func (c *comparer) run() {
-	c.scrub(&c.engineFiles, c.engine.(engine.FileLister))
-	c.scrub(&c.logFiles, c.raftlog)
+	c.scrub(&c.engineFiles, c.engine.(engine.FileLister).Files)
+	c.scrub(&c.otherFiles, c.listOtherFiles)
 	for sleep(c.stopping, time.Second) {
 		facts, kept := c.survey(), aside.Status(c.dir)
 		c.mu.Lock()
@@ -146,12 +147,27 @@ func (c *comparer) run() {
 	}
 }
 
-func (c *comparer) scrub(s *scrub.Scrubber, source engine.FileLister) {
-	s.FS, s.Source, s.Interval, s.Pause = c.dir.FS, source, c.cfg.CompareInterval, c.pause
+func (c *comparer) scrub(s *scrub.Scrubber, list func() ([]engine.File, error)) {
+	s.FS, s.Files, s.Interval, s.Pause = c.dir.FS, list, c.cfg.CompareInterval, c.pause
 	c.running.Go(func() { s.Run(c.stopping) })
 }
 
-func (c *comparer) scrubbedBytes() int64 { return c.engineFiles.Bytes() + c.logFiles.Bytes() }
+// listOtherFiles returns what a start needs besides the engine's data.
+func (c *comparer) listOtherFiles() ([]engine.File, error) {
+	if c.cfg.Durability == DurabilityMemory {
+		return nil, nil
+	}
+	manifest := engine.File{
+		Path: datadir.EngineDir, Changes: true, Check: c.engine.(engine.FileLister).CheckManifest,
+	}
+	description := engine.File{Path: datadir.DescriptionFile, Changes: true, Check: func() error {
+		_, err := datadir.ReadDescription(c.dir.FS, c.dir.Path)
+		return err
+	}}
+	return append(c.raftlog.Files(), manifest, description), nil
+}
+
+func (c *comparer) scrubbedBytes() int64 { return c.engineFiles.Bytes() + c.otherFiles.Bytes() }
 
 func (c *comparer) survey() (facts health.DataFacts) {
 	for _, t := range c.threads.get() {
@@ -194,7 +210,7 @@ func (c *comparer) dataFacts() health.DataFacts {
 	f.Disputes = f.Disputes[:min(len(f.Disputes), health.DataShardsMax)]
 	f.Lagging = f.Lagging[:min(len(f.Lagging), health.DataShardsMax)]
 	f.Overdue = f.Overdue[:min(len(f.Overdue), health.DataShardsMax)]
-	if err := cmp.Or(c.engineFiles.Damage(), c.logFiles.Damage()); err != nil {
+	if err := cmp.Or(c.engineFiles.Damage(), c.otherFiles.Damage()); err != nil {
 		f.Damage = brief(err)
 	}
 	return f

@@ -144,3 +144,22 @@ func TestCompareFindsDamagedFileOfSingleNode(t *testing.T) {
 		return c.nodes[0].Findings().Has(1, health.FileDamaged)
 	})
 }
+
+func TestCompareFindsWhatTheNextStartLacks(t *testing.T) {
+	t.Parallel()
+	for _, pattern := range []string{"log/*.log", "engine/MANIFEST-*"} {
+		c := newTestCluster(t, 1, 1, DurabilityOS)
+		c.awaitAll()
+		files, _ := filepath.Glob(filepath.Join(c.configs[0].Dir, pattern))
+		last := files[len(files)-1]
+		if err := os.Rename(last, last+".gone"); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.problems(); !strings.Contains(got, filepath.Base(last)) {
+			t.Errorf("problems without %s: %q", last, got)
+		}
+		if err := os.Rename(last+".gone", last); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -81,8 +81,8 @@ func readOwnDescription(c Config) (*datadir.Description, error) {
 		return nil, err
 	case found == nil:
 		err := datadir.RefuseForeign(c.hooks.fs, c.Dir)
-		rejoins, _ := (&datadir.Dir{Path: c.Dir, FS: c.hooks.fs}).PeersToRejoin()
-		if (c.Cluster.AsEtcd || rejoins != nil) && errors.Is(err, datadir.ErrForeign) {
+		rejoins := (&datadir.Dir{Path: c.Dir, FS: c.hooks.fs}).IsRejoining()
+		if (c.Cluster.AsEtcd || rejoins) && errors.Is(err, datadir.ErrForeign) {
 			err = nil
 		}
 		return nil, err

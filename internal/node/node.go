@@ -229,5 +229,6 @@ func (n *Node) run() {
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)
+	n.running.Go(n.finishRejoin)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 }

@@ -91,3 +91,12 @@ func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
 	}
 	return peers
 }
+
+// finishRejoin ends a rejoin once the node has stored enough to find its peers by itself.
+func (n *Node) finishRejoin() {
+	if n.dir.IsRejoining() && poll(n.stopping, pollPause, n.hadReplicas.Load) {
+		if err := n.dir.EndRejoin(); err != nil {
+			n.fail(fmt.Errorf("data: %w", err))
+		}
+	}
+}

@@ -12,12 +12,9 @@ import (
 // OutvotedBy is node.Node.OutvotedBy. Call it after a failure, and before Stop.
 func (s *Server) OutvotedBy(ctx context.Context) (peers []string) { return s.node.OutvotedBy(ctx) }
 
-// PrepareRebuild sets the data of a stopped server aside. At its next start it joins peers.
+// PrepareRebuild makes the next start of a stopped server set its data aside, and join peers.
 func PrepareRebuild(c *node.Config, peers []string) error {
-	if err := datadir.CheckUnlocked(vfs.Default, c.Dir); err != nil {
-		return err
-	}
-	to, err := dirOf(c).SetDataAside(peers)
+	to, err := dirOf(c).BeginRejoin(peers)
 	if err != nil {
 		return datadir.Explain(c.Dir, err)
 	}
@@ -29,7 +26,7 @@ func dirOf(c *node.Config) *datadir.Dir { return &datadir.Dir{Path: c.Dir, FS: v
 
 // continueRebuild makes a node join after PrepareRebuild, whatever its settings say.
 func continueRebuild(c *node.Config) error {
-	peers, err := dirOf(c).PeersToRejoin()
+	peers, err := dirOf(c).ContinueRejoin()
 	if cl := &c.Cluster; peers != nil {
 		cl.Join, cl.Members, cl.Hints = peers, nil, nil
 		cl.MustExist, cl.MayFound, cl.Recorded = true, false, false

@@ -114,9 +114,6 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
 		return err
 	}
-	if err := dirOf(&c.Node).EndRejoin(); err != nil {
-		return err
-	}
 	s.node.KeepEvents(o.events)
 	if err := s.startMeter(ctx, &c, registry); err != nil {
 		return err

@@ -7,27 +7,28 @@ import (
 	"strings"
 )
 
-// rejoinFile has a peer address on each line, from just before a node sets its own data aside until
-// it has joined again. Without it, the empty directory could found a cluster after a crash.
+// rejoinFile exists from just before a node sets its own data aside, until it is ready again.
+// Without it, the empty directory could found a cluster after a crash. Its first line is the name
+// of the folder for the data, and each further one a peer address.
 const rejoinFile = ".rejoin"
 
-// SetDataAside is SetContentsAside for a node that goes on to join peers. Certificates, marks and
-// the files of others stay.
-func (d *Dir) SetDataAside(peers []string) (to string, err error) {
-	if err := d.replaceFile(rejoinFile, []byte(strings.Join(peers, "\n"))); err != nil {
-		return "", err
-	}
+// BeginRejoin records that a node with DivergedFile is to join peers without its data. It returns
+// where ContinueRejoin will keep that.
+func (d *Dir) BeginRejoin(peers []string) (to string, err error) {
 	if to, err = d.makeAsideDir(); err != nil {
 		return "", err
 	}
-	names := []string{LogDir, EngineDir, FoundersFile, AuthFile, DivergedFile, DescriptionFile}
-	isMissing := func(name string) bool { return !d.exists(name) }
-	return to, d.move(slices.DeleteFunc(names, isMissing), d.Path, to)
+	lines := append([]string{d.FS.PathBase(to)}, peers...)
+	return to, d.replaceFile(rejoinFile, []byte(strings.Join(lines, "\n")))
 }
 
-// PeersToRejoin returns those of SetDataAside, if the directory has had no node since.
-func (d *Dir) PeersToRejoin() ([]string, error) {
-	if !d.exists(rejoinFile) || d.exists(DescriptionFile) {
+// IsRejoining reports whether BeginRejoin was called, and EndRejoin was not.
+func (d *Dir) IsRejoining() bool { return d.exists(rejoinFile) }
+
+// ContinueRejoin comes before a start. It moves what is left of the data, and returns the peers to
+// join, nil if there is no rejoin. Certificates, marks and the files of others stay.
+func (d *Dir) ContinueRejoin() (peers []string, _ error) {
+	if !d.IsRejoining() {
 		return nil, nil
 	}
 	f, err := d.FS.Open(d.Join(rejoinFile))
@@ -35,12 +36,35 @@ func (d *Dir) PeersToRejoin() ([]string, error) {
 		return nil, Explain(d.Path, err)
 	}
 	data, err := io.ReadAll(f)
-	return strings.Split(string(data), "\n"), errors.Join(err, f.Close())
+	if err := errors.Join(err, f.Close(), CheckUnlocked(d.FS, d.Path)); err != nil {
+		return nil, err
+	}
+	lines := strings.Split(string(data), "\n")
+	if err := d.moveDiverged(lines[0]); err != nil {
+		return nil, Explain(d.Path, err)
+	}
+	if desc, err := ReadDescription(d.FS, d.Path); err != nil || desc != nil && desc.Node == 0 {
+		return nil, err // an operator has put other data here
+	}
+	return lines[1:], nil
+}
+
+// moveDiverged moves DivergedFile last, so that it tells whether the move is done.
+func (d *Dir) moveDiverged(folder string) error {
+	if !d.exists(DivergedFile) || d.exists(d.FS.PathJoin(folder, DivergedFile)) {
+		return nil
+	}
+	names := []string{LogDir, EngineDir, FoundersFile, AuthFile, DescriptionFile}
+	isMissing := func(name string) bool { return !d.exists(name) }
+	if err := d.move(slices.DeleteFunc(names, isMissing), d.Path, d.Join(folder)); err != nil {
+		return err
+	}
+	return d.move([]string{DivergedFile}, d.Path, d.Join(folder))
 }
 
 // EndRejoin forgets the peers.
 func (d *Dir) EndRejoin() error {
-	if !d.exists(rejoinFile) {
+	if !d.IsRejoining() {
 		return nil
 	}
 	return d.FS.Remove(d.Join(rejoinFile))

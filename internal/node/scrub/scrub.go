@@ -39,8 +39,8 @@ var (
 // Scrubber reads all files in rounds. Set the exported fields before Run. The other methods are
 // safe for concurrent use, and don't block.
 type Scrubber struct {
-	FS     vfs.FS
-	Source engine.FileLister
+	FS    vfs.FS
+	Files func() ([]engine.File, error)
 	// Interval is the time between two rounds, and before the first.
 	Interval time.Duration
 	// Pause returns how long to wait after a read.
@@ -97,7 +97,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 
 func (s *Scrubber) round(ctx context.Context) {
 	began, buf := time.Now(), directio.Buffer(chunkBytes)
-	files, err := s.Source.Files()
+	files, err := s.Files()
 	complete, found := err == nil, map[string]error{}
 	for _, i := range rand.Perm(len(files)) { // so that restarts starve none
 		switch err := s.check(ctx, &files[i], buf); {
@@ -128,6 +128,9 @@ func (s *Scrubber) note(path string, damage error) {
 
 // check returns kv.ErrCorrupt if a file is damaged.
 func (s *Scrubber) check(ctx context.Context, file *engine.File, buf []byte) error {
+	if file.Changes {
+		return lastingDamage(ctx, file)
+	}
 	sum, err := s.read(ctx, file, buf)
 	switch {
 	case errors.Is(err, syscall.EIO), errors.Is(err, io.EOF):
@@ -138,6 +141,20 @@ func (s *Scrubber) check(ctx context.Context, file *engine.File, buf []byte) err
 		return engine.Damage{File: file.Path, What: "the file fails its checksum"}
 	}
 	return err
+}
+
+// lastingDamage returns the error of a file's check if that stays the same for a second.
+func lastingDamage(ctx context.Context, file *engine.File) error {
+	first := file.Check()
+	for range time.Second / lookPause {
+		if !errors.Is(first, kv.ErrCorrupt) || !clock.Sleep(ctx, lookPause) {
+			return nil
+		}
+		if again := file.Check(); again == nil || again.Error() != first.Error() {
+			return nil
+		}
+	}
+	return first
 }
 
 func (s *Scrubber) read(ctx context.Context, file *engine.File, buf []byte) (sum uint32, _ error) {

@@ -1,6 +1,6 @@
 package engine
 
-// File is a data file of an engine. It never changes, but a compaction may delete it at any time.
+// File is a file of an engine. A compaction may delete it at any time.
 type File struct {
 	Path  string
 	Bytes int64
@@ -8,10 +8,14 @@ type File struct {
 	CRC uint32
 	// Check verifies the file at once, through the page cache. A file that was compacted passes.
 	Check func() error
+	// Changes is true if it is being written, so that Check may fail for a moment.
+	Changes bool
 }
 
 // FileLister is an engine that keeps its data in files.
 type FileLister interface {
 	// Files returns those of the current state.
 	Files() ([]File, error)
+	// CheckManifest verifies what lists them, as a start would. See File.Changes.
+	CheckManifest() error
 }

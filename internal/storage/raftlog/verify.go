@@ -8,9 +8,9 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// Files implements engine.FileLister, with what is written so far of the segments that the next
-// Open would need. It waits for a write in progress.
-func (l *Log) Files() (files []engine.File, _ error) {
+// Files returns what is written so far of the segments that the next Open would need. It waits for
+// a write in progress.
+func (l *Log) Files() (files []engine.File) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	for _, s := range l.files.segments {
@@ -22,7 +22,7 @@ func (l *Log) Files() (files []engine.File, _ error) {
 			return nil
 		}})
 	}
-	return files, nil
+	return files
 }
 
 func (l *Log) isLive(s *segment) bool {

@@ -9,8 +9,8 @@ import (
 
 func TestOpenLogIsVerified(t *testing.T) {
 	fs, l, _ := smallLog(t)
-	files, err := l.Files()
-	if must(t, err); len(files) < 2 {
+	files := l.Files()
+	if len(files) < 2 {
 		t.Fatalf("%d segments", len(files))
 	}
 	for _, file := range files {

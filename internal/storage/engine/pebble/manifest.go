@@ -52,6 +52,12 @@ func inspect(files vfs.FS, dir string, o *pebble.Options) (found, error) {
 	return checkManifest(files, dir, desc.ManifestFilename)
 }
 
+// CheckManifest implements engine.FileLister.
+func (e *Engine) CheckManifest() error {
+	_, err := inspect(e.options.FS, e.dir, e.options)
+	return err
+}
+
 // checkManifest makes sure that a manifest has all records that were synced.
 func checkManifest(files vfs.FS, dir, path string) (found, error) {
 	synced, bad, err := readSynced(files, dir, path)

@@ -45,6 +45,9 @@ func (m *manifest) path(name string) string { return m.files.PathJoin(m.dir, nam
 
 func manifestName(number uint64) string { return fmt.Sprintf("%s%06d", manifestPrefix, number) }
 
+// CheckManifest implements engine.FileLister.
+func (e *Engine) CheckManifest() error { return newManifest(e.FS, e.dir).inspect() }
+
 // inspect refuses a directory whose manifest lacks synced records. It changes nothing.
 func (m *manifest) inspect() error {
 	names, err := m.files.List(m.dir)
