@@ -133,7 +133,7 @@ func findSlowDisks(c *Cluster) (found Findings) {
 				Kind: DiskSlow, Node: r.Node, Severity: severity,
 				Widespread: c.isWidespread(r.Node, slowMin),
 				Cause:      fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
-				Remedy:     "Look for other programs that use it, a limit of the volume, or a defect.",
+				Remedy:     "Look for other programs that use it, a volume's limit, or a defect.",
 			})
 		}
 	}

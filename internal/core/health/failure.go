@@ -51,9 +51,13 @@ var reasons = map[Reason]struct{ cause, remedy string }{
 
 // Failed takes a peer's failure. It is a finding until another process of that node answers.
 func (m *Monitor) Failed(f Failure) {
-	if l := m.links[f.Node]; l != nil {
-		l.failure = f
+	if f.Node == m.self {
+		return
 	}
+	if m.links[f.Node] == nil { // no round has seen the node yet
+		m.links[f.Node] = &linkMeter{}
+	}
+	m.links[f.Node].failure = f
 }
 
 func findFailed(c *Cluster) (found Findings) {

@@ -70,7 +70,7 @@ func (p Probe) Padding() []byte {
 // NewMonitor returns the monitor of a process that starts.
 func NewMonitor(now wire.Instant, self kv.NodeID) *Monitor {
 	return &Monitor{
-		self: self, facts: Facts{Started: now}, roundAt: now,
+		self: self, facts: Facts{Started: now}, roundAt: now, links: map[kv.NodeID]*linkMeter{},
 		pauses: pauseMeter{tickedAt: now, resumedAt: now},
 	}
 }
