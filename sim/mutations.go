@@ -14,7 +14,7 @@ var mutations = []mutation{
 	},
 	{
 		"new-disk-counts-for-quorum", "internal/core/replica/replica.go",
-		"!r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {", "!r.checkHistory(msg) {",
+		" || r.members.isFromOtherDirectory(m) {", " {",
 	},
 	{
 		"catch-up-without-first-range", "internal/core/watch/catchup.go",
