@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // TestThereAndBack: an etcd that begins with a snapshot of a Miruvor that began with a
@@ -203,12 +203,11 @@ func throughMiruvor(t *testing.T, from, to string, shards int) auth.Tables {
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := processes.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return address
 }
 
 // contents are all that clients can see of a snapshot.

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // cluster is a server of one node, with a client.
@@ -41,9 +42,10 @@ func (c *cluster) follows(source *cluster) *cluster {
 // spawn starts the server, and does not wait for it.
 func (c *cluster) spawn() {
 	listen := func(address *string) net.Listener {
-		l := must(net.Listen("tcp", *address))
-		*address = l.Addr().String()
-		return l
+		if *address == "127.0.0.1:0" { // a port of the system's could be taken during a restart
+			*address = must(processes.FreeAddress())
+		}
+		return must(net.Listen("tcp", *address))
 	}
 	listeners := server.Listeners{
 		Clients: []net.Listener{listen(&c.config.Client)}, Peer: listen(&c.config.Peer),

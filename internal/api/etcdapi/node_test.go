@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // splits are the split keys for stories, and for long ranges.
@@ -55,12 +55,8 @@ func startNode(t *testing.T, cluster node.Cluster) *node.Node {
 
 func startNodeWith(t *testing.T, cluster node.Cluster, limits kv.Limits) *node.Node {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	peer, err := processes.FreeAddress()
 	if err != nil {
-		t.Fatal(err)
-	}
-	peer := listener.Addr().String()
-	if err := listener.Close(); err != nil {
 		t.Fatal(err)
 	}
 	cluster.Members = []node.Member{{Name: "alone", Peer: peer}}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
@@ -37,20 +37,13 @@ type running struct {
 // startNodes starts a cluster of size nodes.
 func startNodes(t *testing.T, cluster node.Cluster, size int) []running {
 	t.Helper()
-	var free []net.Listener
 	for i := range size {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		peer, err := processes.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}
-		free = append(free, l)
-		m := node.Member{Name: fmt.Sprint("n", i), Peer: l.Addr().String()}
+		m := node.Member{Name: fmt.Sprint("n", i), Peer: peer}
 		cluster.Members = append(cluster.Members, m)
-	}
-	for _, l := range free {
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
 	}
 	var nodes []running
 	for _, m := range cluster.Members {

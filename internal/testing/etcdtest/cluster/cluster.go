@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // answerBytesMax is the largest response that a connection accepts; etcd has no limit.
@@ -56,7 +57,7 @@ func Start(
 func (c *Cluster) start(ctx context.Context, size int, splits [][]byte) error {
 	shape := node.Cluster{Shards: len(splits) + 1, SplitAt: splits}
 	for i := range size {
-		addr, err := freeAddr()
+		addr, err := processes.FreeAddress()
 		if err != nil {
 			return err
 		}
@@ -146,13 +147,4 @@ func awaitReady(ctx context.Context, n *node.Node) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// freeAddr returns an unused address on loopback.
-func freeAddr() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return listener.Addr().String(), listener.Close()
 }
