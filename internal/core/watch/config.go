@@ -24,6 +24,9 @@ type Config struct {
 	Limits kv.Limits
 	Bounds Bounds
 	Timers *timing.Timers
+	// Reserve, unless nil, is asked for the memory of each response with events. After false the
+	// stream gets nothing until Granted.
+	Reserve func(on StreamID, bytes int) bool
 	// Began is when this process started, by its own clock. Request IDs contain it, so
 	// that answers to an earlier process are ignored.
 	Began wire.Instant
@@ -52,7 +55,7 @@ type Bounds struct {
 // DefaultBounds returns the limits of a real node.
 func DefaultBounds() Bounds {
 	return Bounds{
-		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
+		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 50_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
 		BatchBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
 		CatchUpsMax: 16, PassWatchesMax: 512,

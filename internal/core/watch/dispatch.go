@@ -53,8 +53,14 @@ func (r *reader) dispatch(after kv.Revision, events []kv.Event) (full []*watch) 
 			h.pauseAt(w, after)
 		}
 	}
+	sharers := 0
 	for _, w := range r.batched {
-		w.stream.batched = 0
+		if w.batch.isSharedAndLong() {
+			sharers++
+		}
+	}
+	for _, w := range r.batched {
+		w.stream.batched, w.batch.sharers = 0, sharers
 		if !h.send(w, w.batch.take(), r.pos) {
 			h.pauseAt(w, after)
 			full = append(full, w)
@@ -113,6 +119,27 @@ type batch struct {
 	bytes int
 	// of is the length of the shared slice.
 	of int
+	// sharers counts the batches of that slice that are isSharedAndLong.
+	sharers int
+}
+
+// An API encodes more than longBytes of events in parts, of about partBytes and one event.
+const (
+	longBytes = 2 << 20
+	partBytes = 64 << 10
+)
+
+func (b *batch) isSharedAndLong() bool {
+	return b.bytes > longBytes && b.first >= 0 && 2*len(b.events) > b.of
+}
+
+// memory returns what the batch costs its stream. Watches divide a long revision among them, or
+// most would wait, and then read it again.
+func (b *batch) memory() int {
+	if b.sharers < 2 || !b.isSharedAndLong() {
+		return b.bytes
+	}
+	return b.bytes/b.sharers + partBytes + b.bytes/len(b.events)
 }
 
 // add appends all[i]. Adjacent events need no copy.

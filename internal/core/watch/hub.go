@@ -71,6 +71,8 @@ type Delivery struct {
 	Stream   StreamID
 	Response kv.WatchResponse
 	Bytes    int
+	// Reserved is what Config.Reserve was asked for.
+	Reserved int
 }
 
 // Load has the counters and sizes of a hub.
@@ -235,6 +237,14 @@ func (h *Hub) Consumed(now wire.Instant, on StreamID, bytes int) {
 	}
 	if !s.resuming && h.canResume(s) {
 		s.resuming, h.resuming = true, append(h.resuming, s)
+	}
+}
+
+// Granted resumes a stream after Config.Reserve has refused it.
+func (h *Hub) Granted(now wire.Instant, on StreamID) {
+	if s := h.streams[on]; s != nil {
+		s.starved = false
+		h.Consumed(now, on, 0)
 	}
 }
 

@@ -37,8 +37,10 @@ func (h *Hub) keepOverflow(watches []*watch, events []kv.Event, bytes int, upTo 
 	if b := &h.cfg.Bounds; bytes > b.QueueBytesMax || h.load.QueueBytes >= b.AllBytesMax {
 		return
 	}
-	hasOther := func(w *watch) bool { return len(w.stream.overflow.watches) > 0 }
-	for _, w := range slices.DeleteFunc(watches, hasOther) {
+	keepsNone := func(w *watch) bool {
+		return len(w.stream.overflow.watches) > 0 || w.stream.starved
+	}
+	for _, w := range slices.DeleteFunc(watches, keepsNone) {
 		o := &w.stream.overflow
 		*o = overflow{append(o.watches, w), events, upTo}
 	}

@@ -35,7 +35,9 @@ type world struct {
 	mapState
 	// unread is a stream that nobody reads, and that is closed soon.
 	unread StreamID
-	counts struct{ events, progresses int }
+	// starved are the streams that wait for memory.
+	starved []StreamID
+	counts  struct{ events, progresses int }
 }
 
 // stored is what the shards have: all events, what each replica has closed, and the compacted
@@ -79,6 +81,13 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w.hub = New(Config{
 		Node: kv.NodeID(1 + rng.IntN(4)), Map: w.shards(), Limits: kv.DefaultLimits, Bounds: b,
 		Timers: timersAt(wire.Instant(seed/2%2) * wire.Instant(50*time.Millisecond)),
+		Reserve: func(on StreamID, _ int) bool {
+			refuses := seed%3 == 0 && !w.calm && rng.IntN(4) == 0
+			if refuses {
+				w.starved = append(w.starved, on)
+			}
+			return !refuses
+		},
 	})
 	for id := range StreamID(3) {
 		w.hub.Open(id+1, kv.DefaultTenant)
@@ -145,6 +154,10 @@ func (w *world) remove() {
 
 // pass handles the hub's effects.
 func (w *world) pass() {
+	for len(w.starved) > 0 && (w.calm || w.rng.IntN(10) == 0) {
+		w.hub.Granted(w.now, w.starved[0])
+		w.starved = w.starved[1:]
+	}
 	eff := w.hub.Process(w.now)
 	for _, snd := range eff.Sends {
 		w.requests = slices.DeleteFunc(w.requests, func(old Send) bool {

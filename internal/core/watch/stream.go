@@ -8,8 +8,9 @@ type stream struct {
 	id      StreamID
 	watches map[kv.WatchID]*watch
 	// list has the same watches, in an order that is the same in every simulated run.
-	list  []*watch
-	ended bool
+	list []*watch
+	// starved is set from a refusal by Config.Reserve until Granted.
+	ended, starved bool
 	// bytes is the number of bytes that are delivered and not consumed.
 	bytes int
 	// batched is the size of the events that dispatch has collected for the stream, and not sent.
@@ -122,15 +123,15 @@ func eventSize(e *kv.Event) int {
 }
 
 // hasRoom reports whether a stream's queue takes another response. A nearly empty queue
-// always does.
+// does, unless the stream is starved.
 func (h *Hub) hasRoom(s *stream) bool {
 	b := &h.cfg.Bounds
 	full := s.bytes >= b.QueueBytesMax || h.load.QueueBytes >= b.AllBytesMax
-	return s.bytes <= b.ReportBytes() || !full
+	return !s.starved && (s.bytes <= b.ReportBytes() || !full)
 }
 
 // deliver appends a response to its stream's queue.
-func (h *Hub) deliver(s *stream, resp kv.WatchResponse, bytes int) {
+func (h *Hub) deliver(s *stream, resp kv.WatchResponse, bytes, reserved int) {
 	if s.ended {
 		return
 	}
@@ -138,7 +139,7 @@ func (h *Hub) deliver(s *stream, resp kv.WatchResponse, bytes int) {
 	s.bytes += bytes
 	h.load.QueueBytes += bytes
 	h.load.Events += uint64(len(resp.Events))
-	h.effects.Deliveries = append(h.effects.Deliveries, Delivery{s.id, resp, bytes})
+	h.effects.Deliveries = append(h.effects.Deliveries, Delivery{s.id, resp, bytes, reserved})
 }
 
 // send delivers a batch of events up to upTo to a watch. It returns false, and delivers
@@ -150,14 +151,19 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 	if !h.hasRoom(w.stream) {
 		return false
 	}
+	reserved := b.memory() + responseBytes
+	if s := w.stream; h.cfg.Reserve != nil && !h.cfg.Reserve(s.id, reserved) {
+		s.starved, s.overflow = true, overflow{}
+		return false
+	}
 	resp := kv.WatchResponse{ID: w.id, Revision: upTo, Events: b.own()}
-	h.deliver(w.stream, resp, b.bytes)
+	h.deliver(w.stream, resp, b.bytes, reserved)
 	w.received += b.bytes
 	return true
 }
 
 // endCompacted ends a watch whose events are compacted.
 func (h *Hub) endCompacted(w *watch, floor kv.Revision) {
-	h.deliver(w.stream, kv.WatchResponse{ID: w.id, Compacted: floor}, 0)
+	h.deliver(w.stream, kv.WatchResponse{ID: w.id, Compacted: floor}, 0, 0)
 	h.drop(w)
 }
