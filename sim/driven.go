@@ -34,6 +34,8 @@ type Options struct {
 	Health bool
 	// Recovers prepares for Cluster.Recover: nodes store their maps, and move replicas.
 	Recovers bool
+	// UsersUnknownAt is that of all workers.
+	UsersUnknownAt func(now wire.Instant) wire.Instant
 	// Replied is called with each reply of a worker, Stopped when a process has ended.
 	Replied func(n *Node, r *worker.Reply)
 	Stopped func(n *Node)
@@ -285,4 +287,11 @@ func (d *Cluster) stopped(n *node) {
 		d.options.Stopped(d.Node(n.id))
 	}
 	n.closeEngine()
+}
+
+func (c *cluster) usersUnknownAt(now wire.Instant) wire.Instant {
+	if c.driven == nil || c.driven.options.UsersUnknownAt == nil {
+		return 0
+	}
+	return c.driven.options.UsersUnknownAt(now)
 }

@@ -239,7 +239,7 @@ func (n *node) work(restarted bool) {
 			Map: n.shards.Map(), Timing: n.c.timing(n.timers), Bounds: n.c.bounds(),
 			Restarted: restarted, Claims: claims, Comparing: n.c.comparing(),
 			ReadMode: n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
-			OracleWindow: n.c.cfg.Sizes.oracleWindow(),
+			OracleWindow: n.c.cfg.Sizes.oracleWindow(), UsersUnknownAt: n.c.usersUnknownAt,
 			Thresholds: worker.Thresholds{
 				RoundWrites: n.c.cfg.Sizes.Round, BundleShards: n.c.cfg.Sizes.Bundle,
 				TickedMax: n.c.cfg.Sizes.Ticked,

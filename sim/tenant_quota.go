@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -45,6 +46,11 @@ func (c *checker) mayExceedQuota(op *Op) bool {
 	bytes, upTo := 0, c.ceiling(op)
 	if op.Txn != nil {
 		bytes = op.Txn.Size()
+	}
+	for _, o := range c.history.Ops {
+		if o.Lease != nil && o.needsSpace() {
+			bytes += replica.LeaseBytes
+		}
 	}
 	for _, commit := range c.history.Commits {
 		if commit.Revision > upTo && op.Outcome() != Unknown {
@@ -148,7 +154,14 @@ func (c *tenant) checkSize() error {
 	}
 	least, most := c.sizeOn(c.nodes[c.shards.Shard(c.id).Nodes[0]])
 	for _, r := range c.replicas(c.id) {
-		if got := r.TenantState().Bytes; got < least || got > most {
+		got := r.TenantState().Bytes
+		if r.Leading() {
+			visit := func(kv.LeaseID, *keyspace.LeaseRecord) { got -= replica.LeaseBytes }
+			if err := r.LeaseRecords().Visit(visit); err != nil {
+				return err
+			}
+		}
+		if got < least || got > most {
 			return fmt.Errorf("replica %d reports %d bytes, not %d to %d", r.ID(), got, least, most)
 		}
 	}

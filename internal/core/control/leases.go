@@ -90,6 +90,7 @@ func (l *lessor) run(now wire.Instant) {
 	l.runRevocations(now, sys)
 	l.answerAll(now, sys)
 	l.propose(sys)
+	sys.Alarms().SetLeases(l.Stats().Held)
 }
 
 // isBusy reports whether run has something to do without another request.
@@ -105,6 +106,7 @@ func (l *lessor) drop(sys *replica.Replica) {
 		return
 	}
 	l.term, l.loading = 0, loading{}
+	sys.Alarms().SetLeases(0)
 	for i := range l.waiting {
 		e := &l.waiting[i]
 		l.dropRequest(sys, e, e.applied || e.batch <= l.proposed)
@@ -216,7 +218,9 @@ func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 		e.req = new(*e.req)
 		e.req.TTL = least
 	}
-	if !l.mode.Replays() && sys.Alarms().Refuse(now, e.from, 0, l.plane.cfg.Output) {
+	quota := sys.Alarms()
+	quota.SetLeases(l.Stats().Held)
+	if !l.mode.Replays() && quota.Refuse(now, e.from, replica.LeaseBytes, l.plane.cfg.Output) {
 		return
 	}
 	err := error(nil)
@@ -259,6 +263,7 @@ func (l *lessor) knownRevision() kv.Revision {
 
 // serveHeld serves a request about a lease that should exist.
 func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseRequest) {
+	l.noteOutage(now)
 	id := e.req.ID
 	if e.req.Op == wire.LeaseAttach && e.req.GrantID != 0 && l.ending[id] == nil {
 		l.Adopt(now, id, e.req.GrantID)
@@ -418,6 +423,7 @@ func (l *lessor) tick(now wire.Instant) {
 		return
 	}
 	l.adaptToMode(now, sys)
+	l.noteOutage(now)
 	for _, id := range l.Advance(now, sys.LeaseRecords().Batch()) {
 		l.revoke(now, id)
 	}

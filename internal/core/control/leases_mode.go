@@ -34,3 +34,10 @@ func (l *lessor) attachMirrored(sys *replica.Replica, id kv.LeaseID) {
 		l.Attach(id, l.plane.appliedMap(sys).Oracle(), l.firstFutureShard(sys))
 	}
 }
+
+// noteOutage keeps the leases whose holders could not renew them.
+func (l *lessor) noteOutage(now wire.Instant) {
+	if at := l.plane.cfg.RefusedAt; at != nil {
+		l.NoteOutage(at(now))
+	}
+}

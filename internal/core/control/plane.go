@@ -36,6 +36,9 @@ type Config struct {
 	ActiveShardsMax int
 	// IsBusy reports whether so many shards are active that further ones should wait.
 	IsBusy func() bool
+	// RefusedAt, unless nil, returns the last time at which renewals may have been refused before
+	// they reached the shard, 0 for never.
+	RefusedAt func(now wire.Instant) wire.Instant
 	// Output collects answers and the effects of replicas.
 	Output *replica.Output
 	// Shards sends requests to shards, Revisions asks the oracle for revisions.

@@ -25,6 +25,10 @@ func (l *Lessor) Advance(now wire.Instant, applied uint64) (expired []kv.LeaseID
 			continue
 		case l.frozen:
 			h.renew(now)
+		case h.deadline <= now && l.expiry(h) > now:
+			l.events[0].at = l.expiry(h)
+			heap.Fix(&l.events, 0)
+			continue
 		case h.deadline <= now:
 			heap.Pop(&l.events)
 			l.Revoke(now, h.id)

@@ -26,6 +26,8 @@ type Lessor struct {
 	lastGrantID uint64
 	stats       Stats
 	frozen      bool
+	// outage is the time of NoteOutage, 0 for none.
+	outage wire.Instant
 }
 
 // leaseState is what the lessor knows of a lease.
@@ -75,6 +77,7 @@ const leasesMax = 1_000_000
 func (l *Lessor) Lead(term uint64) {
 	*l = Lessor{
 		leases: map[kv.LeaseID]*leaseState{}, batch: 1, lastGrantID: term << 32, stats: l.stats,
+		outage: l.outage,
 	}
 	l.stats.Revoking = 0
 }
@@ -119,6 +122,21 @@ func (l *Lessor) Freeze(now wire.Instant, frozen bool) (alive []kv.LeaseID) {
 	return alive
 }
 
+// graceMax bounds the time that an outage adds to a lease. Else one outage a day would keep a lease
+// of a day for ever.
+const graceMax = time.Minute
+
+// NoteOutage notes that holders may have been unable to renew at a time. No lease expires until its
+// time to live, or graceMax, has passed since.
+func (l *Lessor) NoteOutage(at wire.Instant) { l.outage = max(l.outage, at) }
+
+func (l *Lessor) expiry(h *leaseState) wire.Instant {
+	if l.outage == 0 {
+		return h.deadline
+	}
+	return max(h.deadline, after(l.outage, min(h.ttl, graceMax)))
+}
+
 // Grant makes a lease; id is not 0, ttl in seconds. It returns
 // kv.ErrLeaseExists, kv.ErrLeaseTTLTooLarge and kv.ErrTooManyRequests.
 func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64, err error) {
@@ -147,7 +165,7 @@ func (l *Lessor) State(now wire.Instant, id kv.LeaseID) State {
 	switch {
 	case !ok:
 		return Unknown
-	case h.revoking || h.deadline <= now && !l.frozen:
+	case h.revoking || l.expiry(h) <= now && !l.frozen:
 		return Ending
 	}
 	return Alive
@@ -212,7 +230,7 @@ func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
 	h := l.leases[id]
 	if !h.revoking {
-		if h.deadline <= now && !l.frozen {
+		if l.expiry(h) <= now && !l.frozen {
 			l.stats.Expired++
 		}
 		l.stats.Revoked++

@@ -21,6 +21,7 @@ type Alarms struct {
 	reads      *reads
 	compaction *Compaction
 	quotaBytes int64
+	leases     int
 	// applied has the alarms as of the last applied entry.
 	applied keyspace.Alarms
 }

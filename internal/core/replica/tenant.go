@@ -26,6 +26,14 @@ func Found(e engine.Engine, desc placement.Descriptor) (bool, error) {
 // SetQuota sets the quota of a tenant. Nodes enforce that of the default tenant.
 func (a *Alarms) SetQuota(bytes int64) { a.quotaBytes = bytes }
 
+// LeaseBytes is what a lease counts against a tenant's quota, as in etcd.
+const LeaseBytes = 64
+
+// SetLeases sets the number of a tenant's leases, which only its leader knows.
+func (a *Alarms) SetLeases(count int) { a.leases = count }
+
+func (a *Alarms) usedBytes() int64 { return a.size.Bytes() + int64(a.leases)*LeaseBytes }
+
 // IsFull reports whether the shard is a tenant's, and has the alarm NOSPACE.
 func (a *Alarms) IsFull() bool {
 	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
@@ -45,7 +53,7 @@ func (a *Alarms) Refuse(now wire.Instant, from Origin, bytes int, out *Output) b
 			"quota. Delete keys and compact, or have the quota raised; then disarm the alarm"}
 		a.reads.confirm(now, from, refusal, out)
 		return true
-	case a.quotaBytes == 0 || a.size.Bytes()+int64(bytes) <= a.quotaBytes:
+	case a.quotaBytes == 0 || a.usedBytes()+int64(bytes) <= a.quotaBytes:
 		return false
 	case len(a.waiting) == 0 && !a.compaction.freesSoon():
 		alarm := kv.Alarm{Node: a.cfg.Node, Kind: kv.AlarmNoSpace}
@@ -86,7 +94,8 @@ func (g *group) measureSize() bool {
 // TenantState describes the replica of a tenant.
 func (r *Replica) TenantState() kv.TenantState {
 	return kv.TenantState{
-		Shard: r.Status(), Compacted: r.state.compacted, Keys: r.LiveKeys(), Bytes: r.size.Bytes(),
+		Shard: r.Status(), Compacted: r.state.compacted, Keys: r.LiveKeys(),
+		Bytes:     r.alarms.usedBytes(),
 		Measuring: r.compaction.isFreeing(), Alarms: r.alarms.applied.Raised,
 		Sealed: r.state.desc.Fence != 0,
 	}

@@ -48,6 +48,9 @@ type Config struct {
 	// BeforeTenants, unless nil, is called with each map that has had tenants, before the worker
 	// stores any of them. It stores none if that returns false.
 	BeforeTenants func() bool
+	// UsersUnknownAt, unless nil, returns the last time at which the node could not check callers
+	// for want of the system shard, 0 for never. Tenants' leases outlast that.
+	UsersUnknownAt func(now wire.Instant) wire.Instant
 	// Map is the node's shard map at the start; UpdateMap replaces it.
 	Map       *placement.Map
 	Timing    replica.Timing

@@ -71,7 +71,7 @@ func (ts *tenants) planeOf(r *replica.Replica) *control.Plane {
 	rs, cs := ts.replicas, ts.callsOf(r.Shard())
 	cfg := controlConfig(cs, ts.cfg.Logger.With("shard", r.Shard()))
 	cfg.Replica = func(kv.ShardID) *replica.Replica { return r }
-	cfg.Allocated = r.Revisions().Last
+	cfg.Allocated, cfg.RefusedAt = r.Revisions().Last, ts.cfg.UsersUnknownAt
 	cfg.Wake = func() bool {
 		rs.wake(r)
 		return !rs.lacks(r)

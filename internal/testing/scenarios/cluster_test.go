@@ -28,8 +28,9 @@ type setting struct {
 	pebble bool
 	bug    mutant.Mutant
 	// replicas is 3 by default. health gives the nodes monitors.
-	replicas int
-	health   bool
+	replicas       int
+	health         bool
+	usersUnknownAt func(now wire.Instant) wire.Instant
 }
 
 // cluster is a simulated cluster with clients.
@@ -58,7 +59,7 @@ func newCluster(set setting) *cluster {
 		Layout: placement.Layout{
 			Shards: 1 + len(set.splitAt), Replicas: max(min(3, set.nodes), set.replicas),
 		},
-		Health:   set.health,
+		Health: set.health, UsersUnknownAt: set.usersUnknownAt,
 		ReadMode: set.mode, Mutant: set.bug, Pebble: set.pebble, Timers: set.timers,
 		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(), Comparing: set.comparing,
 		Replied: func(n *sim.Node, r *worker.Reply) { st.replied(st.node(n.ID), r) },

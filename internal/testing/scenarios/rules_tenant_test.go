@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -89,6 +90,35 @@ func TestIdleTenantEndsLease(t *testing.T) {
 		st.Until("the end of the key", 2*time.Minute, func() bool { return r.LiveKeys() == 0 })
 		if late := st.Now() - end; late < -tick || late > 10*tick {
 			st.Failf("the key went %v after its time", late)
+		}
+	})
+}
+
+// While nodes can't check their callers, no lease expires, also under a new leader. Afterwards it
+// has its time to live, and no more.
+func TestTenantsLeaseOutlastsOutage(t *testing.T) {
+	isDown := false
+	set := setting{usersUnknownAt: func(now wire.Instant) wire.Instant {
+		if isDown {
+			return now
+		}
+		return 0
+	}}
+	prove(t, set, func(st *cluster) {
+		l := st.addTenant()
+		l.inTenant(worker.Request{Lease: &wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 5}})
+		isDown = true
+		st.Wait(10 * time.Second)
+		l.inTenant(puts("wakes", "the shard"))
+		st.transfer(kv.FirstTenant, st.others(l)[0])
+		st.Wait(10 * time.Second)
+		isDown = false
+		for _, want := range []error{nil, kv.ErrLeaseNotFound} {
+			st.Wait(4 * time.Second)
+			ask := worker.Request{Lease: &wire.Lease{Op: wire.LeaseTimeToLive, ID: 7}}
+			if err := st.await(l.askTenant(ask)).Err; !errors.Is(err, want) {
+				st.Failf("the lease has %v, not %v", err, want)
+			}
 		}
 	})
 }
