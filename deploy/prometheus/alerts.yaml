@@ -33,7 +33,7 @@ groups:
         expr: max by (job, node) (miruvor_alarm{kind="no_space"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.node }} is full, and the cluster refuses puts"
+          summary: "Node {{ $labels.node }} is full, and its shards refuse puts"
           runbook_url: docs/reference/alerts.md#miruvornospace
 
       - alert: MiruvorDiskFillsUp
@@ -72,7 +72,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Tenant {{ $labels.tenant }} has reached its quota, and refuses puts"
+          summary: "Tenant {{ $labels.tenant }} refuses puts: it or a node of it is full"
           runbook_url: docs/reference/alerts.md#miruvortenantnospace
 
       - alert: MiruvorDamagedData

@@ -196,5 +196,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv, tenant: a}
             exp_annotations:
-              summary: "Tenant a has reached its quota, and refuses puts"
+              summary: "Tenant a refuses puts: it or a node of it is full"
               runbook_url: docs/reference/alerts.md#miruvortenantnospace

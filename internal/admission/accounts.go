@@ -2,113 +2,87 @@ package admission
 
 import (
 	"context"
-	"sync"
+	"strconv"
+	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Accounts has the accounts of a node's callers, and the queue in which they take turns.
-type Accounts struct {
-	timeout time.Duration
-	began   time.Time
-	queue   fairQueue
-	metrics shareMetrics
-	// several is set if there is more than one account, and always if they count as active.
-	several, always atomic.Bool
-	// sharedUntil is the age up to which two accounts count as active.
-	sharedUntil atomic.Int64
-	activity    chan string
-
-	mu     sync.Mutex
-	byName map[string]*Account
-	// last is the account that was last reported active, at the age lastAt.
-	last   string
-	lastAt time.Duration
-}
-
-const (
-	// An account that makes calls is reported every reportInterval, and is active for activeFor.
-	reportInterval = 10 * time.Second
-	activeFor      = time.Minute
-)
-
-// NewAccounts returns Accounts without any account.
-func NewAccounts(requestTimeout time.Duration) *Accounts {
-	return &Accounts{
-		timeout: requestTimeout, began: time.Now(), metrics: newShareMetrics(),
-		queue:    fairQueue{window: costWindow{size: windowDefault}},
-		activity: make(chan string, 2),
-	}
-}
-
-// Update sets the accounts, by name. Those that stay keep what they hold. With alwaysActive they
-// take turns even while only one makes calls.
-func (s *Accounts) Update(shares map[string]kv.Share, alwaysActive bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	next := make(map[string]*Account, len(shares))
-	for name, share := range shares {
-		a := s.byName[name]
-		if a == nil {
-			a = &Account{name: name, all: s}
-			a.responses[List].Store(listBytesAtFirst)
-		}
-		a.share.Store(&share)
-		next[name] = a
-	}
-	s.byName = next
-	s.several.Store(len(next) > 1)
-	s.always.Store(alwaysActive)
-}
-
-// Of returns the account of a caller, who is then active. It returns nil if there is none.
-func (s *Accounts) Of(name string) *Account {
-	s.mu.Lock()
-	a := s.byName[name]
-	s.mu.Unlock()
-	if a != nil {
-		a.noteActive()
-	}
-	return a
-}
-
-// Activity delivers the names of active accounts, for NoteActive on the other nodes. It drops
-// names while two are unread: these are enough.
-func (s *Accounts) Activity() <-chan string { return s.activity }
-
-// NoteActive notes that an account makes calls, at this node or another.
-func (s *Accounts) NoteActive(name string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.last != "" && s.last != name {
-		s.sharedUntil.Store(int64(s.lastAt + activeFor))
-	}
-	s.last, s.lastAt = name, s.age()
-}
-
-func (s *Accounts) age() time.Duration { return time.Since(s.began) }
-
-// Account is what one user, or all users of a tenant, take of a node. It is safe for concurrent
-// use. A nil Account stands for the node itself and for unknown callers: it has no limits, never
-// waits for a turn, and has no part of a full limiter.
+// Account is a caller: a tenant with all its users, another user, or a guest. A guest has no user,
+// and is named by its certificate or its address. An Account is safe for concurrent use. A nil one
+// stands for the node itself: it has no rates, takes no turns, and has no part of a full limiter.
 type Account struct {
-	name  string
-	all   *Accounts
-	share atomic.Pointer[kv.Share]
-	// reportAt is the age of all from which on its activity is reported again.
+	name     string
+	isTenant bool
+	ledger   *Ledger
+	share    atomic.Pointer[kv.Share]
+	// reportAt is the ledger's age from which on its activity is reported again.
 	reportAt        atomic.Int64
 	requests, bytes bucket
 	// responses has the average size of its last responses, by kind.
 	responses [kinds]atomic.Int64
+	// conns counts the connections that count for it.
+	conns atomic.Int64
+	// opened counts a guest's connections, also those that users have claimed. The ledger's lock
+	// guards it.
+	opened int
 	// backlog is guarded by the queue's lock.
 	backlog
 }
 
+const tenantPrefix = "tenant "
+
+// TenantName returns the name of a tenant's account.
+func TenantName(tenant string) string { return tenantPrefix + strconv.Quote(tenant) }
+
+// UserName returns the name of the account of a user outside all tenants.
+func UserName(user string) string { return "user " + strconv.Quote(user) }
+
+func (l *Ledger) newAccount(name string) *Account {
+	a := &Account{name: name, isTenant: strings.HasPrefix(name, tenantPrefix), ledger: l}
+	a.responses[List].Store(listBytesAtFirst)
+	a.share.Store(new(kv.Share))
+	return a
+}
+
+// Update sets the accounts of users and tenants, by name. Those that stay keep what they hold. With
+// alwaysActive they take turns even while only one makes calls.
+func (l *Ledger) Update(shares map[string]kv.Share, alwaysActive bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	next := make(map[string]*Account, len(shares))
+	for name, share := range shares {
+		a := l.users[name]
+		if a == nil {
+			a = l.newAccount(name)
+		}
+		a.share.Store(&share)
+		next[name] = a
+	}
+	l.users = next
+	l.activity.always.Store(alwaysActive)
+	for _, r := range [...]Resource{Connections, Relays} { // guests need none of these
+		if l.books[r].factor = rules[r].factor; len(next) == 1 {
+			l.books[r].factor = 0
+		}
+	}
+}
+
+// Of returns the account of a user or tenant, who is then active. It returns nil if there is none.
+func (l *Ledger) Of(name string) *Account {
+	l.mu.Lock()
+	a := l.users[name]
+	l.mu.Unlock()
+	if a != nil {
+		a.noteActive(nil)
+	}
+	return a
+}
+
 type accountKey struct{}
 
-// WithAccount returns a context for the calls of an account.
+// WithAccount returns a context for the calls of an account. With nil they remain a guest's.
 func WithAccount(ctx context.Context, a *Account) context.Context {
 	if a == nil {
 		return ctx
@@ -122,29 +96,18 @@ func AccountOf(ctx context.Context) *Account {
 	return a
 }
 
-// Competes reports whether the cluster has another active account.
-func (a *Account) Competes() bool {
-	return a != nil && (a.all.always.Load() || int64(a.all.age()) < a.all.sharedUntil.Load())
-}
-
 func (a *Account) weight() int64 { return max(a.share.Load().Weight, 1) }
-
-func (a *Account) noteActive() {
-	now, due := a.all.age(), a.reportAt.Load()
-	if int64(now) < due || !a.all.several.Load() || a.all.always.Load() ||
-		!a.reportAt.CompareAndSwap(due, int64(now+reportInterval)) {
-		return
-	}
-	a.all.NoteActive(a.name)
-	select {
-	case a.all.activity <- a.name:
-	default:
-	}
-}
 
 // refuse counts a refusal for a limit, and returns its error. The text follows the account's name.
 func (a *Account) refuse(limit, format string, args ...any) error {
-	a.all.metrics.refused.WithLabelValues(limit).Inc()
+	a.ledger.NoteRefusal(limit, a.name)
 	return kv.Because(kv.ErrTooManyRequests, "too many requests: %s "+format,
 		append([]any{a.name}, args...)...)
+}
+
+// NoteOverload logs that a limiter has refused a call of the account. The limiter counts it.
+func (a *Account) NoteOverload() {
+	if a != nil {
+		a.ledger.logRefusal(limitOverload, a.name)
+	}
 }

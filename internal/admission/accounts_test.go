@@ -15,7 +15,7 @@ func TestLoneCallerTakesNoTurns(t *testing.T) {
 		if time.Sleep(activeFor); a.TakesTurns() {
 			t.Error("it takes turns with a caller who has left")
 		}
-		if a.all.NoteActive("b"); !a.TakesTurns() {
+		if a.ledger.NoteActive("b"); !a.TakesTurns() {
 			t.Error("it ignores a caller at another node")
 		}
 	})
@@ -65,7 +65,7 @@ func TestFullPortAdmitsOthersUpToTheirPart(t *testing.T) {
 			a, b := newTestAccounts(kv.Share{Weight: 3}, kv.Share{})
 			p := NewPort(WriteBytes, time.Second, time.Now)
 			fill := func(a *Account) (n int) {
-				for p.Admit(a, bytes) != nil {
+				for p.Admit(a, nil, bytes) != nil {
 					n++
 				}
 				return n
@@ -75,37 +75,4 @@ func TestFullPortAdmitsOthersUpToTheirPart(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestUnreadResponsesHoldUpOnlyTheirCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b := newTestAccounts(kv.Share{}, kv.Share{})
-		p, shard := NewPort(ReadBytes, target, time.Now), New(ReadBytes, target, time.Now)
-		w := NewWaiters(t.Context(), p.Limiter().Bytes, time.Second)
-		p.Admit(a, 0).Charge(int(ReadBytes.Max))
-		for account, want := range map[*Account]error{a: kv.ErrTooManyRequests, b: nil} {
-			ctx, began := WithAccount(t.Context(), account), time.Now()
-			err := errors.Join(w.AwaitPort(ctx, false), w.Wait(ctx, shard, func() {}))
-			if !errors.Is(err, want) || want == nil && time.Since(began) > 0 {
-				t.Errorf("%s: %v after %v", account.name, err, time.Since(began))
-			}
-		}
-	})
-}
-
-func TestPoolLeavesRoomForOthers(t *testing.T) {
-	a, b := newTestAccounts(kv.Share{}, kv.Share{})
-	whole := NewPool(Streams, 160)
-	part := whole.Part(80)
-	fill := func(p *Pool, a *Account) (n int) {
-		for p.Take(a) == nil {
-			n++
-		}
-		return n
-	}
-	got := [4]int{fill(part, a), fill(whole, a), fill(whole, b)}
-	part.Return(a, 60)
-	if got[3] = fill(whole, b); got != [4]int{60, 60, 30, 45} {
-		t.Errorf("they take %v", got)
-	}
 }

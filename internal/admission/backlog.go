@@ -15,11 +15,11 @@ const (
 	lengths
 )
 
-// flow has an account's requests of one kind and length to one shard. They begin in their order.
-// Flows take turns, so that an account's renewals don't wait behind its own lists.
+// flow has an account's requests of one kind and length to one shard. Its connections take turns.
+// So do flows, so that an account's renewals don't wait behind its own lists.
 type flow struct {
 	flowKey
-	waiting list.List
+	waiting rotation[*Turn]
 	// turns counts those that wait or are in flight. overdue is the cost of the overdue ones.
 	turns   int
 	overdue int64
@@ -89,12 +89,17 @@ func (b *backlog) next() *Turn {
 	if first == nil || b.shortsDue > 0 && b.ready[short].Len() > 0 {
 		first = b.ready[short].Front()
 	}
-	return first.Value.(*flow).waiting.Front().Value.(*Turn)
+	return first.Value.(*flow).waiting.first()
 }
 
 // rotate puts the flow of a turn that begins behind the others.
 func (b *backlog) rotate(t *Turn) {
+	t.flow.waiting.rotate()
 	b.ready[t.flow.length].MoveToBack(t.flow.place)
+	b.noteBegun(t)
+}
+
+func (b *backlog) noteBegun(t *Turn) {
 	if b.shortsDue -= t.cost; t.flow.length == long {
 		b.shortsDue = t.cost
 	}

@@ -29,7 +29,10 @@
 // thousand small requests, but not a gigabyte of values. A Bulk queues large transactions
 // behind a Limiter for their keys.
 //
-// With authentication each call has an Account (decision 52). At a Port it has a part of each
-// limit. Before the limiter of a shard it waits for its rates and its Turn. A Pool keeps it from
-// taking all watches, streams or connections.
+// Each call of a client has an Account (decision 52). At a Port it has a part of each limit. Before
+// the limiter of a shard it waits for its rates and its Turn.
+//
+// Limiters bound latency. The Ledger bounds what callers hold for as long as they like: memory for
+// answers and events, streams, connections and leases (decision 63). resource.go lists these, and
+// book.go has the one rule for all.
 package admission

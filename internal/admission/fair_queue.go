@@ -11,6 +11,8 @@ import (
 // account has a tag, which grows by cost ÷ weight with each of its requests. Whenever the window
 // has room, the waiting account with the lowest tag goes next.
 type fairQueue struct {
+	now func() time.Time
+
 	mu     sync.Mutex
 	window costWindow
 	// clock is the highest tag with which a turn has begun.
@@ -44,7 +46,7 @@ const (
 func (q *fairQueue) add(t *Turn) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a, now := t.account, time.Now()
+	a, now := t.account, q.now()
 	t.flow = a.join(t)
 	if a.waiting == 0 {
 		q.limitCredit(a)
@@ -60,9 +62,15 @@ func (q *fairQueue) add(t *Turn) bool {
 			q.skip(t, now)
 			q.charge(a, t.cost)
 			return true
+		case len(q.ready) == 0 && t.flow.overdue == 0 && q.hasRoom(t.flow.length):
+			q.clock = max(q.clock, a.tag) // as dispatch would
+			a.noteBegun(t)
+			q.begin(t, now)
+			q.charge(a, t.cost)
+			return true
 		}
 	}
-	t.place = t.flow.waiting.PushBack(t)
+	t.queued = t.flow.waiting.push(t.conn, t)
 	a.waiting++
 	q.waiting++
 	q.update(a, t.flow)
@@ -79,7 +87,7 @@ func (q *fairQueue) stopWaiting(t *Turn) bool {
 	if !t.began.IsZero() {
 		return true
 	}
-	now := time.Now()
+	now := q.now()
 	if q.remove(t); t.work.Vital {
 		q.begin(t, now)
 		q.charge(t.account, t.cost)
@@ -94,7 +102,7 @@ func (q *fairQueue) stopWaiting(t *Turn) bool {
 func (q *fairQueue) end(t *Turn, extra int64, served bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a, now := t.account, time.Now()
+	a, now := t.account, q.now()
 	if t.place != nil {
 		q.stopCounting(t)
 	} else {
@@ -156,7 +164,7 @@ func (q *fairQueue) begin(t *Turn, now time.Time) {
 
 // remove removes a waiting turn from its flow.
 func (q *fairQueue) remove(t *Turn) {
-	t.flow.waiting.Remove(t.place)
+	t.flow.waiting.remove(t.queued)
 	t.account.waiting--
 	q.waiting--
 	q.update(t.account, t.flow)
@@ -192,14 +200,14 @@ func (q *fairQueue) setTimer() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.timer = nil
-		q.dispatch(time.Now())
+		q.dispatch(q.now())
 	})
 }
 
 // update notes whether a flow is ready, and with it its account.
 func (q *fairQueue) update(a *Account, f *flow) {
 	wasReady := a.isReady()
-	a.setReady(f, f.waiting.Len() > 0 && f.overdue < q.window.size)
+	a.setReady(f, f.waiting.len > 0 && f.overdue < q.window.size)
 	switch {
 	case wasReady && !a.isReady():
 		heap.Remove(&q.ready, a.index)

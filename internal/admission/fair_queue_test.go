@@ -16,7 +16,7 @@ import (
 
 // newTestAccounts returns two active accounts of a new node.
 func newTestAccounts(first, second kv.Share) (a, b *Account) {
-	s := NewAccounts(5 * time.Second)
+	s := NewLedger(Config{})
 	s.Update(map[string]kv.Share{"a": first, "b": second}, false)
 	return s.Of("a"), s.Of("b")
 }
@@ -107,7 +107,7 @@ func TestSharesGoByCostAndWeight(t *testing.T) {
 			if math.Abs(ratio-1) > 0.1 || first.busy+second.busy < 900*time.Millisecond {
 				t.Errorf("%s: they get %v and %v of a second", name, first.busy, second.busy)
 			}
-			q := &a.all.queue
+			q := &a.ledger.queue
 			if q.waiting+len(q.ready)+len(a.flows)+len(b.flows) != 0 || q.cost != [lengths]int64{} {
 				t.Errorf("%s: the queue is not empty", name)
 			}
@@ -190,7 +190,7 @@ func TestOnlyVitalWorkOutlastsItsWait(t *testing.T) {
 func TestQuietAccountsDoNotStarveBusyOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const quiet = 50
-		s, shares := NewAccounts(5*time.Second), map[string]kv.Share{"busy": {}}
+		s, shares := NewLedger(Config{}), map[string]kv.Share{"busy": {}}
 		for i := range quiet {
 			shares[fmt.Sprint(i)] = kv.Share{}
 		}

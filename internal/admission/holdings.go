@@ -42,11 +42,18 @@ func (l *Limiter) hold(a *Account, n int64) {
 // owes reports whether an account holds less than its part of the limit, by the weights of all
 // holders. It is then admitted although others have filled the limiter, up to twice Bounds.Max.
 func (l *Limiter) owes(a *Account) bool {
-	if !a.Competes() || l.inFlight.Load() >= 2*l.bounds.Max {
+	if l.HasRoom(1) || !a.Competes() || l.inFlight.Load() >= 2*l.bounds.Max {
 		return false
 	}
 	l.holders.Lock()
 	defer l.holders.Unlock()
 	held := l.holders.of[a]
 	return held.amount == 0 || held.amount*l.holders.weights < l.limit.Load()*held.weight
+}
+
+// owesConn is owes for a connection with less than half of its part of the account's requests. It
+// leaves room for owes.
+func (l *Limiter) owesConn(a *Account, c *Conn) bool {
+	return c != nil && !l.HasRoom(1) && a.Competes() && l.inFlight.Load() < l.bounds.Max*3/2 &&
+		2*c.requests.Load()*a.conns.Load() < l.limit.Load()
 }

@@ -25,7 +25,7 @@ func newPortWorld(bytes int) *portWorld {
 
 // send reports whether a request is admitted. It then ends after some milliseconds.
 func (w *portWorld) send(takes time.Duration, served bool) bool {
-	a := w.port.Admit(nil, w.bytes)
+	a := w.port.Admit(nil, nil, w.bytes)
 	if a != nil {
 		end := w.at.Add(takes)
 		w.ends[end] = append(w.ends[end], func() { a.Release(w.bytes, served) })
@@ -143,7 +143,7 @@ func TestPortCountsReturnToZero(t *testing.T) {
 					held[i].Charge(3)
 					held[i].Release(10, true)
 				}
-				if held[i] = p.Admit(nil, 2); !held[i].Reserve(5) {
+				if held[i] = p.Admit(nil, nil, 2); !held[i].Reserve(5) {
 					t.Error("a short request is refused")
 				}
 			}

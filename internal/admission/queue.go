@@ -63,3 +63,11 @@ func (l *Limiter) HasRoom(divisor int64) bool { return l.inFlight.Load() < l.lim
 
 // IsWaitedFor reports whether a request is in Wait.
 func (l *Limiter) IsWaitedFor() bool { return len(l.queue.head) > 0 }
+
+// waitBudget returns maxDelay or half the time left in ctx, whichever is less.
+func waitBudget(ctx context.Context, maxDelay time.Duration) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(maxDelay, time.Until(deadline)/2)
+	}
+	return maxDelay
+}

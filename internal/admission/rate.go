@@ -20,13 +20,15 @@ const forever = time.Duration(math.MaxInt64)
 
 // take returns how long the bucket is empty. Unless that is over maxWait, it takes n tokens; n may
 // be negative. A rate of 0 is no limit.
-func (b *bucket) take(n, perSecond int64, maxWait time.Duration) time.Duration {
+func (b *bucket) take(
+	clock func() time.Time, n, perSecond int64, maxWait time.Duration,
+) time.Duration {
 	if perSecond == 0 {
 		return 0
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now, rate := time.Now(), float64(perSecond)
+	now, rate := clock(), float64(perSecond)
 	b.missing, b.at = max(b.missing-now.Sub(b.at).Seconds()*rate, 0), now
 	wait := time.Duration(max(b.missing+1-rate, 0) / rate * float64(time.Second))
 	if wait <= maxWait {
@@ -59,8 +61,8 @@ func (a *Account) awaitTokens(ctx context.Context, b *bucket, limit string, n, r
 	if rate == 0 {
 		return nil
 	}
-	maxWait := max(waitBudget(ctx, a.all.timeout/rateWaitDivisor), 0)
-	wait := b.take(n, rate, maxWait)
+	maxWait := max(waitBudget(ctx, a.ledger.cfg.RequestTimeout/rateWaitDivisor), 0)
+	wait := b.take(a.ledger.cfg.Now, n, rate, maxWait)
 	if wait > maxWait {
 		return a.refuse(limit, "is limited to %d %s a second", rate, limit)
 	}
@@ -73,7 +75,7 @@ func (a *Account) ChargeBytes(bytes int64) time.Duration {
 	if a == nil {
 		return 0
 	}
-	return a.bytes.take(bytes, a.share.Load().BytesPerSecond, forever)
+	return a.bytes.take(a.ledger.cfg.Now, bytes, a.share.Load().BytesPerSecond, forever)
 }
 
 // sleep waits for a limit, or until ctx ends.
@@ -81,7 +83,7 @@ func (a *Account) sleep(ctx context.Context, limit string, wait time.Duration) {
 	if wait <= 0 {
 		return
 	}
-	defer a.noteWait(limit, time.Now())
+	defer a.noteWait(limit, a.ledger.cfg.Now())
 	select {
 	case <-time.After(wait):
 	case <-ctx.Done():
@@ -89,5 +91,5 @@ func (a *Account) sleep(ctx context.Context, limit string, wait time.Duration) {
 }
 
 func (a *Account) noteWait(limit string, began time.Time) {
-	a.all.metrics.waited.WithLabelValues(limit).Add(time.Since(began).Seconds())
+	a.ledger.metrics.waited.WithLabelValues(limit).Add(a.ledger.cfg.Now().Sub(began).Seconds())
 }

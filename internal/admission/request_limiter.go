@@ -52,8 +52,8 @@ func (r *RequestLimiter) Admit(bytes int) bool {
 	return true
 }
 
-// AwaitBytes queues a long write, for at most maxWait, and then calls admit in any case. The queue
-// fills half of the limit: the leader also has to hold the writes of other nodes.
+// AwaitBytes queues a list or a long write, for at most maxWait, and then calls admit in any case.
+// The queue fills half of the limit, and leaves the rest to other requests and nodes.
 func (r *RequestLimiter) AwaitBytes(ctx context.Context, maxWait time.Duration, admit func()) {
 	if r.Bytes.IsWaitedFor() || !r.Bytes.HasRoom(2) {
 		ctx, cancel := context.WithTimeout(ctx, waitBudget(ctx, maxWait))

@@ -4,22 +4,27 @@ package admission
 type Ticket struct {
 	cohort  *Arrivals
 	account *Account
+	conn    *Conn
 }
 
-// Admit admits a request of the given size, or returns nil. a may be nil.
-func (p *Port) Admit(a *Account, bytes int) *Ticket {
+// Admit admits a request of the given size, or returns nil. a and c may be nil.
+func (p *Port) Admit(a *Account, c *Conn, bytes int) *Ticket {
+	if a != nil {
+		a.noteActive(c)
+	}
 	requests := p.limiter.Requests
 	if requests.overloaded.Load() {
 		p.arrivals() // lets the overload end even while all requests are refused
 	}
-	if requests.owes(a) {
+	if requests.owes(a) || requests.owesConn(a, c) {
 		requests.Charge(1)
 	} else if !requests.Acquire(1) {
+		a.NoteOverload()
 		return nil
 	}
 	t := &p.arrivals().anonymous
-	if a != nil {
-		t = &Ticket{t.cohort, a}
+	if a.Competes() {
+		t = &Ticket{t.cohort, a, c}
 	}
 	t.addRequests(1)
 	if !t.Reserve(bytes) {
@@ -34,6 +39,7 @@ func (t *Ticket) Reserve(bytes int) bool {
 	if limiter := t.cohort.port.limiter; bytes > 0 && limiter.Bytes.owes(t.account) {
 		limiter.Charge(bytes)
 	} else if !limiter.Reserve(bytes) {
+		t.account.NoteOverload()
 		return false
 	}
 	t.addBytes(bytes)
@@ -59,7 +65,9 @@ func (t *Ticket) Release(bytes int, served bool) {
 func (t *Ticket) addRequests(n int64) {
 	limiter := t.cohort.port.limiter.Requests
 	t.cohort.requests.add(n, limiter)
-	limiter.hold(t.account, n)
+	if limiter.hold(t.account, n); t.conn != nil {
+		t.conn.requests.Add(n)
+	}
 }
 
 func (t *Ticket) addBytes(bytes int) {

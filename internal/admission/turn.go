@@ -49,6 +49,7 @@ const vitalWaitMax = 250 * time.Millisecond
 // Turn is a request that counts for its account. The nil Turn counts nothing.
 type Turn struct {
 	account *Account
+	conn    *Conn
 	work    Work
 	// expected is the estimated size of the response. prepaid of it is charged to the rate.
 	expected, prepaid int64
@@ -56,9 +57,10 @@ type Turn struct {
 
 	// The queue's lock guards the rest. flow is nil if the request does not pass the queue.
 	flow *flow
-	// place is among the waiting turns of flow, or the running ones of the queue. It is nil once
-	// the turn is overdue.
-	place *list.Element
+	// queued is among the waiting turns of flow, place among the running ones of the queue. That is
+	// nil once the turn is overdue.
+	queued place
+	place  *list.Element
 	// began is zero until the turn begins, which closes begun.
 	began time.Time
 	begun chan struct{}
@@ -71,22 +73,22 @@ func (a *Account) TakesTurns() bool {
 	if a == nil {
 		return false
 	}
-	a.noteActive()
+	a.noteActive(nil)
 	return a.Competes() || a.share.Load().BytesPerSecond > 0
 }
 
 // AwaitTurn waits until the account's rate of bytes allows a request, and until it is the
 // account's turn. It returns kv.ErrTooManyRequests, or a Turn that the caller must end.
 func (a *Account) AwaitTurn(ctx context.Context, w Work) (*Turn, error) {
-	t := &Turn{account: a, work: w, expected: a.responses[w.Kind].Load()}
+	t := &Turn{account: a, conn: ConnOf(ctx), work: w, expected: a.responses[w.Kind].Load()}
 	t.cost = requestCost + w.Ops*opCost + w.Bytes + t.expected
 	if err := t.awaitRate(ctx); err != nil {
 		return nil, err
 	}
-	if !a.Competes() || a.all.queue.add(t) {
+	if !a.Competes() || a.ledger.queue.add(t) {
 		return t, nil
 	}
-	defer a.noteWait(limitTurn, time.Now())
+	defer a.noteWait(limitTurn, a.ledger.cfg.Now())
 	expiry := time.NewTimer(waitBudget(ctx, t.waitMax()))
 	defer expiry.Stop()
 	select {
@@ -95,7 +97,7 @@ func (a *Account) AwaitTurn(ctx context.Context, w Work) (*Turn, error) {
 	case <-expiry.C:
 	case <-ctx.Done():
 	}
-	if a.all.queue.stopWaiting(t) {
+	if a.ledger.queue.stopWaiting(t) {
 		return t, nil
 	}
 	a.ChargeBytes(-w.Bytes - t.prepaid)
@@ -120,11 +122,11 @@ func (t *Turn) awaitRate(ctx context.Context) error {
 func (t *Turn) waitMax() time.Duration {
 	switch {
 	case t.work.Kind == List || t.work.Kind == events:
-		return listWaitTimeouts * t.account.all.timeout
+		return ListWaitTimeouts * t.account.ledger.cfg.RequestTimeout
 	case t.work.Vital:
 		return vitalWaitMax
 	}
-	return t.account.all.timeout
+	return t.account.ledger.cfg.RequestTimeout
 }
 
 // Outcome is what a request has done. The zero Outcome is a failure.
@@ -147,6 +149,6 @@ func (t *Turn) End(o Outcome) {
 		average.Store((3*average.Load() + o.Bytes) / 4)
 	}
 	if t.flow != nil {
-		a.all.queue.end(t, actual-t.expected, o.Served)
+		a.ledger.queue.end(t, actual-t.expected, o.Served)
 	}
 }

@@ -1,9 +1,11 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
@@ -69,12 +71,14 @@ func (k *Keeper) Viewer(ctx context.Context, report string) (v meter.Viewer, err
 		if !r.root {
 			v = meter.Viewer{User: u.Name, Keys: kv.JoinRanges(slices.Concat(r.read, r.write))}
 			v.Tenant = r.home.Shard
+			v.Holder, _ = r.view.tables.shareOf(u)
 		}
 		return nil
 	})
 	if err == nil && sessionOf(ctx).credentials().Tenant != "" {
 		_, err = k.admit(ctx, target{stale: true}, anyUser)
 		v.Tenant, v.Chosen = BoundShard(ctx), true
+		v.Holder = cmp.Or(v.Holder, admission.TenantName(sessionOf(ctx).credentials().Tenant))
 	}
 	return v, a.end(err)
 }

@@ -14,8 +14,8 @@
 //
 //  1. Both APIs are served over a Guard, and nothing else reaches the node.
 //  2. Once a revocation is acknowledged, no node grants the permission. A node that can't
-//     reach the system shard for longer than ViewTTL allows only stale reads. The
-//     exception is a node that is partitioned at the moment authentication is enabled: it
+//     reach the system shard for longer than ViewTTL allows only stale reads, and renewals
+//     of tenants' leases. A node that is partitioned at the moment authentication is enabled
 //     finds out only when it reaches a node that knows (missed.go).
 //  3. A node refreshes the rules before it denies a call, so grants take effect
 //     everywhere at once.

@@ -259,13 +259,23 @@ func (g *Guard) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, er
 	})
 }
 
-// LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease.
+// LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease. Tenants
+// renew their leases without the system shard (decision 64).
 func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	return inTenant(ctx, g, target{}, func(u *User, r *rights) error {
+	return inTenant(ctx, g, target{stale: g.renewsByLastView(ctx)}, func(u *User, r *rights) error {
 		return g.mayRenewLease(ctx, u, r, id)
 	}, func(ctx context.Context, s tenantStore) (kv.Lease, error) {
 		return s.LeaseKeepAlive(ctx, id)
 	})
+}
+
+// renewsByLastView reports whether the view has expired, and knows the caller as a tenant's user.
+func (k *Keeper) renewsByLastView(ctx context.Context) bool {
+	if k.latest().isFresh() {
+		return false
+	}
+	_, isInTenant := k.Home(ctx)
+	return isInTenant
 }
 
 // LeaseTimeToLive implements kv.Store. It needs a user, and permission to read the keys if

@@ -71,7 +71,8 @@ type Keeper struct {
 // NewKeeper starts polling the users and roles. The caller has to call Close.
 func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper {
 	k := &Keeper{
-		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
+		records: records, log: log, policy: policy,
+		passwords:      newPasswords(policy.bcryptCost(), policy.Ledger()),
 		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, fetchesMax),
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
 		retrying: make(chan struct{}, 1), installing: make(chan struct{}, 1),
@@ -104,6 +105,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 }
 
 func (k *Keeper) startHosting(ctx context.Context) {
+	k.host.TrustUsersFor(0)
 	k.host.Answer(viewTopic, k.answerView)
 	k.host.Answer(enabledTopic, k.answerEnabled)
 	k.tenants = hosting.New(hosting.Config{
@@ -133,7 +135,7 @@ func (k *Keeper) poll(ctx context.Context) {
 		k.stopped.Go(func() {
 			if _, err := k.read(ctx); err != nil && ctx.Err() == nil {
 				k.log.Debug("users and roles not read", "err", err)
-				k.askIfEnabled(ctx)
+				k.askPeers(ctx)
 			}
 			if first {
 				close(k.firstFetchDone)
@@ -211,6 +213,9 @@ func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, er
 	v := k.known.Load()
 	if v != nil {
 		begun, number = later(begun, v.confirmed), max(number, v.fetch)
+	}
+	if k.host != nil {
+		k.host.TrustUsersFor(ViewTTL - time.Since(begun))
 	}
 	if v != nil && r.Version <= v.version {
 		same := *v
@@ -466,10 +471,10 @@ func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, err
 	if err := k.requireRoot(ctx, "set passwords"); err != nil {
 		return nil, a.end(err) // else Change writes the line
 	}
-	end, err := k.passwords.begin(ctx)
+	check, err := k.passwords.begin(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	defer end()
+	defer check.Release()
 	return hashPassword(password, k.policy.bcryptCost())
 }

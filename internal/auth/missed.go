@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -25,12 +26,12 @@ func (k *Keeper) answerEnabled(query []byte) []byte {
 	return append(binary.AppendUvarint(nil, v.version), data...)
 }
 
-// askIfEnabled is for a node that can't reach the system shard. Its view without authentication
-// does not expire, and other shards may still send it new keys. So it asks the nodes that it does
-// reach. Their tables are not confirmed, and allow only serializable reads.
-func (k *Keeper) askIfEnabled(ctx context.Context) {
+// askPeers is for a node that can't reach the system shard. Other shards may still send it new keys
+// and renew leases, and a view without authentication does not expire. So it asks the nodes that it
+// does reach for newer tables. These are not confirmed, and allow only what an expired view does.
+func (k *Keeper) askPeers(ctx context.Context) {
 	v := k.known.Load()
-	if k.host == nil || v == nil || v.tables.Enabled {
+	if k.host == nil || v == nil {
 		return
 	}
 	for _, a := range k.host.AskAll(ctx, enabledTopic, binary.AppendUvarint(nil, v.version)) {
@@ -43,6 +44,7 @@ func (k *Keeper) askIfEnabled(ctx context.Context) {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
 			continue
 		}
+		next.since = time.Now()
 		k.installing <- struct{}{}
 		if version > k.known.Load().version {
 			k.install(next)

@@ -7,10 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // decoyHash is a well-formed bcrypt hash that matches no password. The verb is for the cost.
@@ -43,39 +47,47 @@ func hashPassword(password string, cost int) ([]byte, error) {
 	return hash, nil
 }
 
-// passwords checks passwords. A check by bcrypt is slow, and some callers send their
-// password with every request, so correct ones are cached by a keyed hash.
+// passwords checks passwords. A check by bcrypt is slow, and some callers send their password with
+// every request, or repeat a wrong one. So the results are cached by a keyed hash.
 type passwords struct {
 	key []byte
 	// decoy is checked if a user has no hash, to keep the timing the same.
 	decoy []byte
-	// checking limits concurrent bcrypt runs, so that password guessing can't take all CPUs.
-	checking chan struct{}
+	// ledger limits concurrent bcrypt runs, so that password guessing can't take all CPUs.
+	ledger *admission.Ledger
+	// repeating counts the calls in delayRepeat.
+	repeating atomic.Int64
 
-	mu    sync.Mutex
-	right map[[sha256.Size]byte]struct{}
+	mu sync.Mutex
+	// They are apart, so that wrong passwords evict no right ones.
+	right, wrong map[attempt]bool
 }
+
+// attempt is the keyed hash of a name, its stored hash and a password.
+type attempt [sha256.Size]byte
 
 const (
-	checksMax       = 2
 	cacheEntriesMax = 10_000
+	// A node answers a repeated wrong password about every repeatInterval, but each within
+	// repeatPauseMax.
+	repeatInterval = 5 * time.Millisecond
+	repeatPauseMax = 3 * time.Second
 )
 
-func newPasswords(cost int) *passwords {
+func newPasswords(cost int, ledger *admission.Ledger) *passwords {
 	return &passwords{
-		key: NewTokenKey(), decoy: fmt.Appendf(nil, decoyHash, cost),
-		checking: make(chan struct{}, checksMax), right: map[[sha256.Size]byte]struct{}{},
+		key: NewTokenKey(), decoy: fmt.Appendf(nil, decoyHash, cost), ledger: ledger,
+		right: map[attempt]bool{}, wrong: map[attempt]bool{},
 	}
 }
 
-// begin acquires a bcrypt slot, which end releases.
-func (p *passwords) begin(ctx context.Context) (end func(), err error) {
-	select {
-	case p.checking <- struct{}{}:
-		return func() { <-p.checking }, nil
-	case <-ctx.Done():
+// begin waits until the caller may run bcrypt. The user names of one caller take turns.
+func (p *passwords) begin(ctx context.Context, name string) (*admission.Hold, error) {
+	check := p.ledger.Open(ctx, admission.PasswordChecks)
+	if check.Await(ctx, name, 1) != nil {
 		return nil, fmt.Errorf("%w: too many passwords are being checked", kv.ErrTimeout)
 	}
+	return check, nil
 }
 
 // user authenticates a user, or returns ErrSignIn. It takes the same time for an unknown
@@ -87,41 +99,57 @@ func (p *passwords) user(
 	if err != nil || len(u.PasswordHash) == 0 {
 		u = User{PasswordHash: p.decoy}
 	}
-	return u, p.check(ctx, &u, password)
+	return u, p.check(ctx, name, u.PasswordHash, password)
 }
 
-// check returns ErrSignIn if it is not the password of the user.
-func (p *passwords) check(ctx context.Context, u *User, password string) error {
+// check returns ErrSignIn if it is not the password with that hash.
+func (p *passwords) check(ctx context.Context, name string, hash []byte, password string) error {
 	mac := hmac.New(sha256.New, p.key)
-	mac.Write(u.PasswordHash) // its length never changes
-	mac.Write([]byte(password))
-	known := [sha256.Size]byte(mac.Sum(nil))
-	if p.isRight(known) {
+	fmt.Fprintf(mac, "%q%q%s", name, hash, password)
+	tried := attempt(mac.Sum(nil))
+	isRight, isKnown := p.result(tried)
+	if !isKnown {
+		check, err := p.begin(ctx, name)
+		if err != nil {
+			return err
+		}
+		if isRight, isKnown = p.result(tried); !isKnown { // another call may have checked it
+			isRight = bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil
+			p.remember(tried, isRight)
+		}
+		check.Release()
+	}
+	if isRight {
 		return nil
 	}
-	end, err := p.begin(ctx)
-	if err != nil {
-		return err
+	if isKnown {
+		p.delayRepeat(ctx)
 	}
-	defer end()
-	if p.isRight(known) { // another call has checked it meanwhile
-		return nil
-	}
-	if bcrypt.CompareHashAndPassword(u.PasswordHash, []byte(password)) != nil {
-		return ErrSignIn
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.right) >= cacheEntriesMax {
-		clear(p.right)
-	}
-	p.right[known] = struct{}{}
-	return nil
+	return ErrSignIn
 }
 
-func (p *passwords) isRight(known [sha256.Size]byte) bool {
+// delayRepeat waits longer the more others do, so that all together take little CPU time.
+func (p *passwords) delayRepeat(ctx context.Context) {
+	defer p.repeating.Add(-1)
+	pause := time.Duration(p.repeating.Add(1)) * repeatInterval
+	sched.RealTime{}.Sleep(ctx, min(pause, repeatPauseMax))
+}
+
+func (p *passwords) result(tried attempt) (isRight, isKnown bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, right := p.right[known]
-	return right
+	return p.right[tried], p.right[tried] || p.wrong[tried]
+}
+
+func (p *passwords) remember(tried attempt, isRight bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	cache := p.wrong
+	if isRight {
+		cache = p.right
+	}
+	if len(cache) >= cacheEntriesMax {
+		clear(cache)
+	}
+	cache[tried] = true
 }

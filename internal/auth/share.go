@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"errors"
-	"strconv"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/admission"
@@ -12,17 +11,25 @@ import (
 
 // Sharer is a node that divides its capacity among callers.
 type Sharer interface {
-	Accounts() *admission.Accounts
+	Ledger() *admission.Ledger
 	// CheckShares returns an error if the cluster can't keep shares yet.
 	CheckShares() error
+}
+
+// Ledger returns that of the Sharer, or else a new one.
+func (p Policy) Ledger() *admission.Ledger {
+	if p.Sharer == nil {
+		return admission.NewLedger(admission.Config{})
+	}
+	return p.Sharer.Ledger()
 }
 
 // shareOf returns the share for which a user's calls count, and its name in messages.
 func (t *Tables) shareOf(u *User) (name string, s kv.Share) {
 	if tenant, err := t.Tenant(u.Tenant); err == nil {
-		return "tenant " + strconv.Quote(tenant.Name), tenant.Share
+		return admission.TenantName(tenant.Name), tenant.Share
 	}
-	return "user " + strconv.Quote(u.Name), u.Share
+	return admission.UserName(u.Name), u.Share
 }
 
 // updateAccounts gives the node the shares of a new view.
@@ -35,7 +42,7 @@ func (k *Keeper) updateAccounts(v *view) {
 		name, share := v.tables.shareOf(&v.tables.Users[i])
 		shares[name] = share
 	}
-	k.policy.Sharer.Accounts().Update(shares, len(v.tables.Tenants) > 0)
+	k.policy.Sharer.Ledger().Update(shares, len(v.tables.Tenants) > 0)
 }
 
 // accountCache maps valid Credentials to accounts, until the next poll replaces the view.
@@ -67,7 +74,7 @@ func (k *Keeper) KnownAccount(ctx context.Context, c Credentials) *admission.Acc
 		return nil
 	}
 	name, _ := v.tables.shareOf(&u.User)
-	a := k.policy.Sharer.Accounts().Of(name)
+	a := k.policy.Sharer.Ledger().Of(name)
 	cache.accounts.Store(c, a)
 	return a
 }

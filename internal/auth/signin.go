@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/sched"
 )
@@ -58,7 +59,13 @@ func (k *Keeper) issueToken(
 	}
 	u, err := k.passwords.user(ctx, &v.tables, name, password)
 	if err != nil {
-		k.log.Warn("a wrong password was given", "user", name)
+		if errors.Is(err, ErrSignIn) {
+			k.log.Warn("a wrong password was given", "user", name)
+		}
+		return "", err
+	}
+	account, _ := v.tables.shareOf(&u) // a client may sign in, and never call again
+	if err := admission.ConnOf(ctx).Claim(k.passwords.ledger.Of(account)); err != nil {
 		return "", err
 	}
 	expiry := sched.Now(k.records).Add(k.policy.tokenTTL())

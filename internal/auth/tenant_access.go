@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/hosting"
@@ -16,6 +17,8 @@ type Host interface {
 	hosting.Node
 	// Use comes before a feature is stored, and bars a downgrade. It refuses during an upgrade.
 	Use(ctx context.Context, f feature.Feature) error
+	// TrustUsersFor says for how long from now the node can check its callers.
+	TrustUsersFor(d time.Duration)
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
 	NoteAuth(enabled bool) error
 	HadAuth() bool

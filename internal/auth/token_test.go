@@ -10,11 +10,11 @@ import (
 
 // TestDecoyHash: it is compared as a real hash is, and fits no password.
 func TestDecoyHash(t *testing.T) {
-	cost, err := bcrypt.Cost(newPasswords(10).decoy)
+	cost, err := bcrypt.Cost(newPasswords(10, nil).decoy)
 	if err != nil || cost != 10 {
 		t.Errorf("cost %d, %v", cost, err)
 	}
-	err = bcrypt.CompareHashAndPassword(newPasswords(10).decoy, nil)
+	err = bcrypt.CompareHashAndPassword(newPasswords(10, nil).decoy, nil)
 	if !errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
 		t.Error(err)
 	}

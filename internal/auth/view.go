@@ -27,7 +27,7 @@ type view struct {
 	demand  func() *tenancy.Demand
 	// confirmed is the start of the last fetch that found this version current, and fetch
 	// is its number. since is the end of the first such fetch. All are zero for a view
-	// from local storage or from a peer.
+	// from local storage, and all but since for one from a peer.
 	confirmed, since time.Time
 	fetch            uint64
 }

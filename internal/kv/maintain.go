@@ -11,8 +11,8 @@ import (
 type AlarmKind uint8
 
 const (
-	// AlarmNoSpace: a node is out of space. Puts and lease grants are refused in the
-	// whole cluster until it is cleared (ErrNoSpace).
+	// AlarmNoSpace: a node is out of space. Puts and lease grants are refused in its
+	// shards until it is cleared (ErrNoSpace).
 	AlarmNoSpace AlarmKind = 1
 	// AlarmCorrupt: a node's data is damaged.
 	AlarmCorrupt AlarmKind = 2

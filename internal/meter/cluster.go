@@ -35,6 +35,8 @@ type Viewer struct {
 	Tenant kv.ShardID
 	// Chosen keeps a viewer without a User to the requests in Tenant.
 	Chosen bool
+	// Holder is the only one that the viewer sees, with a User or with Chosen.
+	Holder string
 }
 
 func (v Viewer) sees(keys kv.Range) bool { return v.User == "" || v.Keys.Overlaps(keys) }
@@ -60,6 +62,7 @@ type question[Q any] struct {
 	User   string     `json:"user"`
 	Tenant kv.ShardID `json:"tenant,omitempty"`
 	Chosen bool       `json:"chosen,omitempty"`
+	Holder string     `json:"holder,omitempty"`
 	Query  Q          `json:"query"`
 }
 
@@ -77,7 +80,8 @@ func answerJSON[Q, A any](c Cluster, topic string, f func(Viewer, Q) A) {
 		if json.Unmarshal(data, &q) != nil {
 			return nil // the asking node reports that it can't read this
 		}
-		return encode(f(Viewer{User: q.User, Tenant: q.Tenant, Chosen: q.Chosen}, q.Query))
+		v := Viewer{User: q.User, Tenant: q.Tenant, Chosen: q.Chosen, Holder: q.Holder}
+		return encode(f(v, q.Query))
 	})
 }
 
@@ -87,7 +91,8 @@ func gather[Q, A any](
 	ctx context.Context, c Cluster, topic string, v Viewer, query Q, take func(Source, *A),
 ) Scope {
 	scope := Scope{OnlyUser: v.User}
-	answers := c.AskAll(ctx, topic, encode(question[Q]{v.User, v.Tenant, v.Chosen, query}))
+	asked := question[Q]{v.User, v.Tenant, v.Chosen, v.Holder, query}
+	answers := c.AskAll(ctx, topic, encode(asked))
 	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.Node, b.Node) })
 	for _, a := range answers {
 		from, answer := Source{ID: a.Node, Name: a.Name}, new(A)

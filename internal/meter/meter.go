@@ -47,6 +47,8 @@ type Options struct {
 	Trace func(*Request)
 	// TenantRevision is Node.KnownRevision for a tenant. It may be nil.
 	TenantRevision func(kv.ShardID) kv.Revision
+	// Holders lists what callers hold of the node. It may be nil.
+	Holders func() []kv.Holder
 }
 
 const (

@@ -49,6 +49,8 @@ type Tables struct {
 	Callers []Row `json:"callers"`
 	// Tenants leaves out the default tenant.
 	Tenants []Row `json:"tenants,omitempty"`
+	// Holders has no requests, but what callers hold now. The largest is first.
+	Holders []kv.Holder `json:"holders,omitempty"`
 }
 
 func (t *Tables) byDimension() [dimensions]*[]Row {
@@ -136,6 +138,7 @@ func (m *Meter) Top(ctx context.Context, v Viewer, q TopQuery) TopReport {
 	take := func(from Source, t *Tables) {
 		report.Nodes = append(report.Nodes, from)
 		report.Total.add(t.Total)
+		report.Holders = append(report.Holders, t.Holders...)
 		for i, rows := range t.byDimension() {
 			*all[i] = append(*all[i], *rows...)
 		}
@@ -169,6 +172,7 @@ func (m *Meter) ownTop(v Viewer, q TopQuery) (t Tables) {
 		t.addPeriod(p, v, over)
 	}
 	t.addPeriod(m.countWatches(), v, over)
+	t.Holders = m.holders(v)
 	t.keepFirst(q.Sort, 3*TopLimitMax)
 	return t
 }
@@ -197,6 +201,7 @@ func (t *Tables) addPeriod(p *period, v Viewer, over time.Duration) {
 
 // keepFirst sums up the rows of each name, and keeps the first ones by an order.
 func (t *Tables) keepFirst(order string, limit int) {
+	t.Holders = largestHolders(t.Holders, limit)
 	for _, rows := range t.byDimension() {
 		sums := sumByName(*rows)
 		slices.SortFunc(sums, func(a, b Row) int {

@@ -155,5 +155,8 @@ func (n *Node) TenantStates(tenant kv.ShardID) (states []kv.TenantState) {
 			states = append(states, w.Replicas().TenantStates(tenant)...)
 		})
 	}
+	for i := range states {
+		states[i].Alarms = n.withFullNodes(states[i].Shard.ID, states[i].Alarms)
+	}
 	return states
 }

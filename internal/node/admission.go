@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,10 +25,9 @@ type shardLimiters struct {
 	// target is how long a request takes at most under overload.
 	target time.Duration
 	// byShard is never changed, only replaced.
-	byShard  atomic.Pointer[map[kv.ShardID]*shardLimiter]
-	node     nodeLimiter
-	bulk     *admission.Bulk
-	accounts *admission.Accounts
+	byShard atomic.Pointer[map[kv.ShardID]*shardLimiter]
+	node    nodeLimiter
+	bulk    *admission.Bulk
 }
 
 // shardLimiter limits the requests to one shard. The size of a response is not known
@@ -45,7 +43,6 @@ type shardLimiter struct {
 func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLimiters {
 	l := &shardLimiters{target: requestTimeout / targetPart}
 	l.bulk = admission.NewBulk(l.target)
-	l.accounts = admission.NewAccounts(requestTimeout)
 	l.node.writeBytesMax = PendingWriteBytes(memoryBytes)
 	l.byShard.Store(&map[kv.ShardID]*shardLimiter{})
 	return l
@@ -113,7 +110,7 @@ func (l *shardLimiters) shardSlot(shard kv.ShardID, req *worker.Request) limiter
 		return limiterSlot{limiter: at.reads}
 	case req.Range != nil && req.Range.IsPoint():
 		return limiterSlot{limiter: at.reads, bytes: at.keys.get(), estimate: &at.keys}
-	case req.Range != nil && admission.IsShort(int64(req.Range.Limit)):
+	case req.Range != nil && admission.KindOf(req.Range) == admission.Get:
 		short := &at.shortRanges
 		return limiterSlot{limiter: at.reads, bytes: short.get(), estimate: short}
 	case req.Range != nil:
@@ -153,42 +150,37 @@ func (v *limiterSlot) admit(shard kv.ShardID, isContinuation bool) error {
 // others. The bound for the number of requests keeps these within admission.ReadBytes.
 const shortAnswerBytes = 16 << 10
 
-// waiters returns those that a request joins if there is no room, nil if it is refused then.
-func (v *limiterSlot) waiters(ctx context.Context, req *worker.Request) *admission.Waiters {
-	if v.estimate == nil || req.Range.IsPoint() {
-		return nil
-	}
-	return admission.WaitersOf(ctx)
+// waits reports whether the request is a range that waits if there is no room.
+func (v *limiterSlot) waits(ctx context.Context, req *worker.Request) bool {
+	return v.estimate != nil && admission.Waits(ctx, req.Range)
 }
 
 // admitOrWait is admit. But a long write waits for room, and so does a range if its port lets it.
 func (v *limiterSlot) admitOrWait(
 	ctx context.Context, shard kv.ShardID, req *worker.Request, timeout time.Duration,
 ) (refused error) {
-	goesOn, waiters := kv.IsContinuation(ctx), v.waiters(ctx, req)
+	goesOn := kv.IsContinuation(ctx)
 	if v.writeBytes > kv.ShortRequestBytes && !goesOn {
 		v.limiter.AwaitBytes(ctx, timeout, func() { refused = v.admit(shard, false) })
 		return refused
 	}
-	if waiters == nil {
+	if !v.waits(ctx, req) {
 		return v.admit(shard, goesOn)
 	}
-	slot := *v // so that other requests need no allocation
-	err := waiters.Wait(ctx, slot.limiter.Bytes, func() {
-		slot.bytes = slot.estimate.get() // it may have learned meanwhile
-		if slot.estimate.isGuess() && slot.limiter.Bytes.HasRoom(2) {
-			slot.bytes = max(slot.bytes, waitingBytesAtFirst)
+	v.limiter.AwaitBytes(ctx, admission.ListWaitTimeouts*timeout, func() {
+		v.bytes = v.estimate.get() // it may have learned meanwhile
+		if v.estimate.isGuess() && v.limiter.Bytes.HasRoom(2) {
+			v.bytes = max(v.bytes, waitingBytesAtFirst)
 		}
-		refused = slot.admit(shard, goesOn)
+		refused = v.admit(shard, goesOn)
 	})
-	*v = slot
-	return cmp.Or(err, refused)
+	return refused
 }
 
 // mayRetry reports whether a list that its shard's leader has refused can wait again. The leader
 // had no room for the answer, so lists have become longer than the estimate.
 func (v *limiterSlot) mayRetry(ctx context.Context, req *worker.Request) bool {
-	if v.waiters(ctx, req) == nil {
+	if !v.waits(ctx, req) {
 		return false
 	}
 	v.estimate.samples.Store(0)

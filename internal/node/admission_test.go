@@ -354,8 +354,7 @@ func TestRangeWaitsForRoom(t *testing.T) {
 	if _, err := n.Range(t.Context(), kv.RangeRequest{}); !errors.Is(err, kv.ErrTooManyRequests) {
 		t.Errorf("a range: %v", err)
 	}
-	port := admission.New(admission.ReadBytes, time.Second, time.Now)
-	waits := admission.NewWaiters(t.Context(), port, time.Minute).ForList(t.Context(), 0)
+	waits := admission.ForList(t.Context())
 	go func() {
 		for !room.Bytes.IsWaitedFor() && waits.Err() == nil {
 			runtime.Gosched()
@@ -400,8 +399,7 @@ func TestEstimatesOfRanges(t *testing.T) {
 	}
 
 	answer(list)
-	port := admission.New(admission.ReadBytes, time.Second, time.Now)
-	waits := admission.NewWaiters(t.Context(), port, time.Minute).ForList(t.Context(), 0)
+	waits := admission.ForList(t.Context())
 	slot := l.slot(1, list)
 	if slot.mayRetry(t.Context(), list) {
 		t.Error("a list that can't wait is tried again")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -22,7 +23,10 @@ func (n *Node) Mode() (wire.Mode, uint64) {
 
 // Follow reads or sets the cluster's mode, or replays changes of another cluster.
 func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, error) {
-	if err := s.space.checkRoom(); err != nil && req.Stores() {
+	shards := func(m *placement.Map) []kv.ShardID {
+		return []kv.ShardID{worker.FollowShard(m, &req)}
+	}
+	if err := s.checkRoom(shards); err != nil && req.Stores() {
 		return wire.Followed{}, err
 	}
 	for _, f := range replica.FeaturesOf(&req) {

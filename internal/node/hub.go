@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -19,8 +18,6 @@ type hub struct {
 	// machine is used by the hub's goroutine alone.
 	machine *watch.Hub
 	running sync.WaitGroup
-	// The pools divide the machine's bounds among callers.
-	streamPool, watchPool *admission.Pool
 
 	mu     sync.Mutex
 	ready  sync.Cond
@@ -38,15 +35,15 @@ type hubInput func(now wire.Instant, m *watch.Hub)
 
 // startHub begins to serve watches. The threads run already.
 func (n *Node) startHub() {
-	h := &hub{
-		node: n, streams: map[watch.StreamID]*watchStream{},
-		machine: watch.New(watch.Config{
-			Node: n.self.ID, Map: n.shards.Map(), Limits: n.cfg.Limits,
-			Bounds: n.cfg.hooks.watches, Began: n.cfg.hooks.clock(), Timers: n.cfg.Timers,
-		}),
-	}
-	h.streamPool = admission.NewPool(admission.Streams, n.cfg.hooks.watches.StreamsMax)
-	h.watchPool = admission.NewPool(admission.Watches, n.cfg.hooks.watches.WatchesMax)
+	h := &hub{node: n, streams: map[watch.StreamID]*watchStream{}}
+	h.machine = watch.New(watch.Config{
+		Node: n.self.ID, Map: n.shards.Map(), Limits: n.cfg.Limits,
+		Bounds: n.cfg.hooks.watches, Began: n.cfg.hooks.clock(), Timers: n.cfg.Timers,
+		Reserve: func(on watch.StreamID, bytes int) bool {
+			s := h.stream(on)
+			return s != nil && s.reserve(bytes)
+		},
+	})
 	h.ready.L = &h.mu
 	n.hub.Store(h)
 	h.running.Go(h.run)
@@ -82,10 +79,10 @@ func (n *Node) endHub() {
 	streams := h.streams
 	h.streams = nil
 	h.mu.Unlock()
-	h.running.Wait()
 	for _, s := range streams {
 		s.end()
 	}
+	h.running.Wait()
 }
 
 // run handles inputs until the hub ends.

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -21,9 +23,28 @@ const grantTries = 3
 
 // LeaseGrant implements kv.Store.
 func (s *store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	if err := s.space.checkRoom(); err != nil {
+	shards := func(*placement.Map) []kv.ShardID { return []kv.ShardID{s.tenant} }
+	if err := s.checkRoom(shards); err != nil {
 		return kv.Lease{}, err
 	}
+	if admission.AccountOf(ctx) == nil {
+		return s.grant(ctx, req)
+	}
+	held, err := s.ledger.Take(ctx, admission.Leases, 1)
+	if err != nil {
+		s.granted.noteRefusal(s.tenant)
+		return kv.Lease{}, err
+	}
+	lease, err := s.grant(ctx, req)
+	if err != nil {
+		held.Release()
+		return kv.Lease{}, err
+	}
+	s.granted.set(s.tenant, lease.ID, held)
+	return lease, nil
+}
+
+func (s *store) grant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
 	chosen := req.ID == 0
 	for try := 1; ; try++ {
 		if chosen {
@@ -50,6 +71,7 @@ func (s *store) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, er
 	lease, err := s.lease(ctx, &wire.Lease{Op: wire.LeaseRevoke, ID: id})
 	if err == nil {
 		s.noteWrite(lease.Revision)
+		s.granted.set(s.tenant, id, nil)
 	}
 	return lease.Revision, err
 }

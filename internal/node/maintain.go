@@ -19,6 +19,9 @@ func (s *store) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.tenant.IsTenant() {
+		return s.withFullNodes(s.tenant, known.Raised), nil
+	}
 	return known.Raised, nil
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
@@ -13,8 +14,8 @@ import (
 // Shares of a node's memory (Config.MemoryBytes): a tenth for the engine's cache, a
 // fifth for its memtables if the disk does not keep up, a sixteenth for the newest log
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
-// versions in ranges. Half of it may hold responses to long ranges, an eighth pending
-// writes, and as much events that clients have not read. The rest is for other requests
+// versions in ranges. Half of it may hold responses to long ranges, and an eighth each other
+// responses, pending writes, and unread events. The rest is for other requests
 // and the garbage collector. Larger sizes than these limits are of little use, except for
 // caches: see blockCacheBytes.
 const (
@@ -32,6 +33,7 @@ const (
 	recentDivisor   = 12
 
 	longRangeDivisor = 2
+	answerDivisor    = 8
 	writeDivisor     = 8
 	watchDivisor     = 8
 )
@@ -101,9 +103,14 @@ func (c *Config) recentBytes() int {
 	return int(shareOf(c.MemoryBytes, recentDivisor, most))
 }
 
-// LongRangeBytes returns the limit for responses to ranges of several pages, which stay
-// in memory until they are sent. 0 is no limit.
-func LongRangeBytes(memoryBytes int64) int64 { return memoryBytes / longRangeDivisor }
+// ledgerDivisors has the bytes of the node's memory for each unit that callers may hold.
+var ledgerDivisors = map[admission.Resource]int64{
+	admission.Answers:     answerDivisor,
+	admission.LongAnswers: longRangeDivisor,
+	admission.Events:      watchDivisor,
+	admission.Streams:     96 << 10,
+	admission.Leases:      4 << 10,
+}
 
 // PendingWriteBytes returns the limit for writes that were received and are not answered yet.
 func PendingWriteBytes(memoryBytes int64) int64 {
@@ -125,6 +132,7 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 	room := shareOf(memoryBytes, watchDivisor*watchBytes, int64(bounds.WatchesMax))
 	bounds.WatchesMax = max(int(room), watchesMin)
 	bounds.StreamWatchesMax = bounds.WatchesMax / 2
+	bounds.WatchesMax += bounds.WatchesMax/3 + 1 // one caller gets three quarters
 	return bounds
 }
 

@@ -57,9 +57,9 @@ func TestWatchesGrowWithMemory(t *testing.T) {
 	for memory, want := range map[int64]int{
 		0: 1_000_000, 512 << 20: 100_000, 4 << 30: 262_144, 64 << 30: 1_000_000,
 	} {
-		if b := watchBounds(memory); b.WatchesMax != want || b.StreamWatchesMax != want/2 {
-			t.Errorf("%d bytes allow %d watches and %d on a stream, want %d and half of them",
-				memory, b.WatchesMax, b.StreamWatchesMax, want)
+		if b := watchBounds(memory); b.WatchesMax*3/4 != want || b.StreamWatchesMax != want/2 {
+			t.Errorf("%d bytes allow a caller %d watches, and a stream %d; want %d and half",
+				memory, b.WatchesMax*3/4, b.StreamWatchesMax, want)
 		}
 	}
 }

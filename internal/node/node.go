@@ -128,6 +128,7 @@ func newNode(r *resources) *Node {
 	n.store = &store{
 		resources: r, space: n.space, membership: n.membership, admin: n.clusterAdmin,
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),
+		ledger:   r.newLedger(), granted: newGrantedLeases(),
 	}
 	n.space.raiseAlarm = n.store.RaiseAlarm
 	n.comparer = newComparer(n)
@@ -227,6 +228,8 @@ func (n *Node) run() {
 	n.running.Go(func() { n.proveDisk(&n.disks.log, datadir.LogDir) })
 	n.running.Go(func() { n.proveDisk(&n.disks.engine, datadir.EngineDir) })
 	n.running.Go(n.announceActivity)
+	n.running.Go(n.tickLedger)
+	n.running.Go(n.forgetEndedLeases)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)
 	n.running.Go(n.finishRejoin)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -44,6 +46,31 @@ func (n *Node) HadAuth() bool { return n.dir.HadAuth() }
 
 // NoteAuth implements auth.Host.
 func (n *Node) NoteAuth(enabled bool) error { return n.dir.NoteAuth(enabled) }
+
+// TrustUsersFor implements auth.Host.
+func (n *Node) TrustUsersFor(d time.Duration) { n.users.trust(n.cfg.hooks.clock(), d) }
+
+// userTrust knows when the node could not check its callers.
+type userTrust struct {
+	// until is when it no longer can, and regained when it last could again. Both are 0 on a node
+	// that serves no clients.
+	until, regained atomic.Int64
+}
+
+func (u *userTrust) trust(now wire.Instant, d time.Duration) {
+	if u.until.Load() < int64(now) {
+		u.regained.Store(int64(now))
+	}
+	u.until.Store(int64(now) + int64(d))
+}
+
+// unknownAt is worker.Config.UsersUnknownAt.
+func (u *userTrust) unknownAt(now wire.Instant) wire.Instant {
+	if until := u.until.Load(); until != 0 && until < int64(now) {
+		return now
+	}
+	return wire.Instant(u.regained.Load())
+}
 
 // ReplaceRecord implements kv.RecordStore.
 func (s *store) ReplaceRecord(

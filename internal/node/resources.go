@@ -31,6 +31,7 @@ type resources struct {
 	threads threads
 	// systemState is the last known state of the system shard, nil at first.
 	systemState systemState
+	users       userTrust
 	completers  completers
 	measured    *measured
 	findings

@@ -20,21 +20,39 @@ const (
 	announceInterval = 100 * time.Millisecond
 )
 
-// Accounts returns the accounts of the node's callers.
-func (n *Node) Accounts() *admission.Accounts { return n.limiters.accounts }
+// Ledger returns what the node's callers hold.
+func (n *Node) Ledger() *admission.Ledger { return n.ledger }
+
+func (r *resources) newLedger() *admission.Ledger {
+	l := admission.NewLedger(admission.Config{
+		RequestTimeout: r.cfg.RequestTimeout, Now: time.Now, Log: r.log,
+		Waited: func(ctx context.Context, since time.Time) { meter.From(ctx).AddWait(since) },
+	})
+	for resource, divisor := range ledgerDivisors {
+		l.SetSize(resource, shareOf(r.cfg.MemoryBytes, divisor, l.Size(resource)))
+	}
+	l.SetSize(admission.Watches, int64(watchBounds(r.cfg.MemoryBytes).WatchesMax))
+	return l
+}
+
+func (n *Node) tickLedger() {
+	for sleep(n.stopping, admission.TickInterval) {
+		n.ledger.Tick()
+	}
+}
 
 // announceActivity tells the other nodes who calls this one, until it stops. A node with a single
 // caller must know whether that one delays callers elsewhere.
 func (n *Node) announceActivity() {
 	n.Answer(activeTopic, func(name []byte) []byte {
 		if len(name) > 0 {
-			n.Accounts().NoteActive(string(name))
+			n.ledger.NoteActive(string(name))
 		}
 		return nil
 	})
 	for {
 		select {
-		case name := <-n.Accounts().Activity():
+		case name := <-n.ledger.Activity():
 			ctx, cancel := context.WithTimeout(n.stopping, announceInterval)
 			n.AskAll(ctx, activeTopic, []byte(name))
 			<-ctx.Done()
@@ -76,10 +94,8 @@ func workOf(req *worker.Request) admission.Work {
 		return w
 	case r.Empty(): // asks for the revision
 		return admission.Work{Kind: admission.Control}
-	case r.IsPoint() || r.CountOnly || admission.IsShort(int64(r.Limit)):
-		return admission.Work{Kind: admission.Get}
 	}
-	return admission.Work{Kind: admission.List}
+	return admission.Work{Kind: admission.KindOf(req.Range)}
 }
 
 func outcomeOf(r *worker.Reply, err error) admission.Outcome {

@@ -16,19 +16,19 @@ func TestCallersAtDifferentNodesTakeTurns(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	for _, n := range c.nodes {
-		n.Accounts().Update(map[string]kv.Share{"a": {}, "b": {}}, false)
+		n.Ledger().Update(map[string]kv.Share{"a": {}, "b": {}}, false)
 	}
 	n := c.nodes[0]
-	if n.Accounts().Of("a").Competes() {
+	if n.Ledger().Of("a").Competes() {
 		t.Error("the only caller takes turns")
 	}
 	c.await("the first node to hear of the other caller", func() error {
-		if c.nodes[1].Accounts().Of("b"); !n.Accounts().Of("a").Competes() {
+		if c.nodes[1].Ledger().Of("b"); !n.Ledger().Of("a").Competes() {
 			return errors.New("it has not")
 		}
 		return nil
 	})
-	ctx := admission.WithAccount(t.Context(), n.Accounts().Of("a"))
+	ctx := admission.WithAccount(t.Context(), n.Ledger().Of("a"))
 	var puts sync.WaitGroup
 	for range 500 { // several windows
 		puts.Go(func() {

@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/timing"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// space measures the node's free disk space. While there is none, the node refuses puts
-// and lease grants, and raises kv.AlarmNoSpace, which makes all nodes refuse them. They
+// space measures the node's free disk space. While there is none, the node raises
+// kv.AlarmNoSpace, and all nodes refuse the puts and lease grants that it would store. They
 // must not reach the log and the engine, which can't work with a full disk. The reserve
 // is for requests that were admitted before, and for deletes and compactions.
 type space struct {
@@ -169,7 +168,7 @@ func (s *space) staysDisarmed(m *measurement) bool {
 const replacedWait = 5 * time.Second
 
 // mayBeReplaced reports whether the node has just started, and may be about to delete all its
-// replicas. Its alarm would stop the cluster until somebody clears it.
+// replicas. Its alarm would stay until somebody clears it.
 func (s *space) mayBeReplaced() bool {
 	if s.opened.IsZero() {
 		s.opened = time.Now()
@@ -206,29 +205,4 @@ func (s *space) storage() kv.StorageStatus {
 		Bytes: m.usedBytes, InUseBytes: m.inUseBytes, QuotaBytes: m.quotaBytes,
 		FreeBytes: m.freeBytes, ReserveBytes: m.reserveBytes, DiskUsedBytes: m.diskUsedBytes,
 	}
-}
-
-// checkRoom refuses writes that need space while any node of the cluster has none.
-func (s *space) checkRoom() error {
-	if s.full.Load() {
-		s.refused.Store(len(s.alarms()) == 0)
-		return noSpace(s.nodes(), s.self.ID)
-	}
-	for _, a := range s.alarms() {
-		if a.Kind == kv.AlarmNoSpace {
-			return noSpace(s.nodes(), a.Node)
-		}
-	}
-	return nil
-}
-
-func noSpace(nodes []wire.Node, on kv.NodeID) error {
-	for _, node := range nodes {
-		if node.ID == on {
-			return kv.Because(kv.ErrNoSpace, "node %s is out of disk space, or over its "+
-				"quota, so the cluster refuses writes; see miruvor status", node.Name)
-		}
-	}
-	return kv.Because(kv.ErrNoSpace, "node %d is out of disk space, or over its quota, so "+
-		"the cluster refuses writes; see miruvor status", uint64(on))
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -32,6 +33,9 @@ type store struct {
 	view   *placement.Map
 	// limiters limit the requests to each shard.
 	limiters *shardLimiters
+	ledger   *admission.Ledger
+	// granted has the leases that were granted through this node.
+	granted *grantedLeases
 	// written is the highest revision of a write that this node has answered.
 	written kv.Highest
 	// answered is the same for reads and writes. A node without a copy knows no other.
@@ -46,6 +50,7 @@ var _ kv.Store = (*Node)(nil)
 func (s *store) of(tenant kv.ShardID) *store {
 	return &store{
 		resources: s.resources, space: s.space, membership: s.membership, limiters: s.limiters,
+		ledger: s.ledger, granted: s.granted,
 		admin: s.admin, tenant: tenant, view: s.shards.Map().Of(tenant),
 	}
 }
@@ -95,7 +100,8 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.useFeaturesOf(ctx, &req); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if err := s.space.checkRoom(); err != nil && req.Puts() {
+	shards := func(m *placement.Map) []kv.ShardID { return putShards(m, &req) }
+	if err := s.checkRoom(shards); err != nil {
 		return kv.TxnResponse{}, err
 	}
 	if err := s.awaitWidening(ctx); err != nil {
@@ -217,7 +223,9 @@ func (s *store) admit(
 		slot.endBulk, err = s.admitBulk(ctx, req.Txn)
 	}
 	if err == nil {
-		err = slot.admitOrWait(ctx, shard, req, s.cfg.RequestTimeout)
+		if err = slot.admitOrWait(ctx, shard, req, s.cfg.RequestTimeout); err != nil {
+			admission.AccountOf(ctx).NoteOverload()
+		}
 	}
 	if err != nil {
 		slot.endTurns(&worker.Reply{}, err)

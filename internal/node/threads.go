@@ -160,7 +160,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 		Log: n.raftlog, Map: n.shards.Map(), BeforeTenants: n.allowTenants,
 		Timing: timing, Bounds: bounds, ReadMode: n.cfg.ReadMode,
 		AutoCompaction: n.cfg.AutoCompaction, Comparing: comparing,
-		Restarted: n.membership.restarted, Logger: n.log,
+		Restarted: n.membership.restarted, Logger: n.log, UsersUnknownAt: n.users.unknownAt,
 	}
 }
 

@@ -25,13 +25,13 @@ func (n *Node) watch(ctx context.Context, of *store) (kv.WatchStream, error) {
 		return nil, fmt.Errorf("%w: waiting for %s", kv.ErrNotReady, n.membership.waitingFor())
 	}
 	s := &watchStream{
-		hub: h, tenant: of.tenant, woken: make(chan struct{}, 1), ended: make(chan struct{}),
+		hub: h, tenant: of.tenant, woken: make(chan struct{}, 1),
 		watches: map[kv.WatchID]chan error{}, answered: &of.answered,
 	}
-	s.account = admission.AccountOf(ctx)
-	if err := h.streamPool.Take(s.account); err != nil {
-		return nil, err
-	}
+	s.account, s.counted = admission.AccountOf(ctx), n.ledger.Open(ctx, admission.Watches)
+	s.unread = n.ledger.NewUnread(ctx)
+	s.open, s.cancel = context.WithCancel(
+		admission.WithConn(context.Background(), admission.ConnOf(ctx)))
 	if err := h.open(ctx, s); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 	case <-ctx.Done():
 		s.Close()
 		return context.Cause(ctx)
-	case <-s.ended:
+	case <-s.open.Done():
 		return kv.ErrStopped
 	}
 }
@@ -84,12 +84,13 @@ type watchStream struct {
 	tenant kv.ShardID
 	// answered is that of the tenant's store.
 	answered *kv.Highest
-	// account holds the stream and each entry of watches, until the stream ends.
-	account *admission.Account
-	// woken gets a value when Next has something to do. ended is closed at the end of
-	// the stream.
+	account  *admission.Account
+	// counted has one for each entry of watches, until the stream ends.
+	counted *admission.Hold
+	// woken gets a value when Next has something to do. open ends with the stream.
 	woken        chan struct{}
-	ended        chan struct{}
+	open         context.Context
+	cancel       context.CancelFunc
 	leaveContext func() bool
 
 	mu    sync.Mutex
@@ -105,8 +106,9 @@ type watchStream struct {
 	taken  int
 	closed bool
 	pacer  admission.EventPacer
-	// endPause is set while charge has paused the stream.
-	endPause context.CancelFunc
+	// paused is set while charge has paused the stream.
+	paused bool
+	unread admission.Unread
 }
 
 // Add implements kv.WatchStream.
@@ -124,7 +126,7 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	defer timeout.Stop()
 	select {
 	case err = <-begun:
-	case <-s.ended:
+	case <-s.open.Done():
 		err = kv.ErrStopped
 	case <-timeout.C:
 		err = fmt.Errorf("%w: no leader has answered with the current revision", kv.ErrTimeout)
@@ -146,7 +148,7 @@ func (s *watchStream) admit(begun chan error) (kv.WatchID, error) {
 	if s.closed {
 		return 0, kv.ErrStopped
 	}
-	if err := s.hub.watchPool.Take(s.account); err != nil {
+	if err := s.counted.Take(1); err != nil {
 		return 0, err
 	}
 	s.lastID++
@@ -158,7 +160,7 @@ func (s *watchStream) admit(begun chan error) (kv.WatchID, error) {
 func (s *watchStream) forget(id kv.WatchID) bool {
 	_, known := s.watches[id]
 	if delete(s.watches, id); known && !s.closed {
-		s.hub.watchPool.Return(s.account, 1)
+		s.counted.Set(int64(len(s.watches)))
 	}
 	return known
 }
@@ -181,7 +183,7 @@ func (s *watchStream) Remove(id kv.WatchID) {
 		if d.Response.ID != id {
 			return false
 		}
-		s.taken += d.Bytes
+		s.drop(&d)
 		return true
 	})
 	s.report()
@@ -205,6 +207,7 @@ func (s *watchStream) Next(ctx context.Context) (kv.WatchResponse, error) {
 		if err := ctx.Err(); err != nil {
 			return kv.WatchResponse{}, err
 		}
+		s.noteSent()
 		select {
 		case <-s.woken:
 		case <-ctx.Done():
@@ -219,11 +222,12 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	if s.closed {
 		return resp, false, kv.ErrStopped
 	}
-	if len(s.queue) == 0 || s.endPause != nil {
+	if len(s.queue) == 0 || s.paused {
 		return resp, false, nil
 	}
 	d := s.queue[0]
 	s.charge(d.Bytes)
+	s.unread.Sending(d.Reserved)
 	if events := d.Response.Events; len(events) > 0 {
 		s.answered.Raise(events[len(events)-1].KV.ModRevision)
 	}
@@ -246,13 +250,11 @@ func (s *watchStream) charge(bytes int) {
 	if wait == nil {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	s.endPause = cancel
-	go wait(ctx, func() {
-		cancel()
+	s.paused = true
+	go wait(s.open, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.endPause = nil
+		s.paused = false
 		s.wake()
 	})
 }
@@ -273,13 +275,52 @@ func (s *watchStream) report() {
 	}
 }
 
+// reserve is watch.Config.Reserve. After false, a goroutine waits for the memory.
+func (s *watchStream) reserve(bytes int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.unread.Reserve(bytes) {
+		return !s.closed
+	}
+	s.hub.running.Go(func() {
+		granted, _ := s.unread.Await(s.open, bytes) // it fails only once the stream is closed
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.closed {
+			granted.Release()
+			return
+		}
+		s.unread.Grant(granted)
+		s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Granted(now, s.id) })
+	})
+	return false
+}
+
+// noteSent is called before Next waits. An API has then sent all that it has taken.
+func (s *watchStream) noteSent() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.unread.Sent()
+	}
+}
+
+// drop accounts for a response that the client does not get. s.mu is held.
+func (s *watchStream) drop(d *watch.Delivery) {
+	s.taken += d.Bytes
+	s.unread.Dropped(d.Reserved)
+}
+
 // deliver queues responses for the client.
 func (s *watchStream) deliver(list []watch.Delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
 	for _, d := range list {
 		if _, ok := s.watches[d.Response.ID]; !ok && d.Response.ID != 0 {
-			s.taken += d.Bytes // it was removed meanwhile
+			s.drop(&d) // it was removed meanwhile
 			continue
 		}
 		s.queue = append(s.queue, d)
@@ -308,12 +349,9 @@ func (s *watchStream) end() {
 		return
 	}
 	s.closed, s.queue = true, nil
-	s.hub.watchPool.Return(s.account, len(s.watches))
-	s.hub.streamPool.Return(s.account, 1)
-	if s.endPause != nil {
-		s.endPause()
-	}
-	close(s.ended)
+	s.counted.Release()
+	s.unread.Close()
+	s.cancel()
 	s.wake()
 	if s.leaveContext != nil {
 		s.leaveContext()

@@ -79,7 +79,8 @@ func newClientServer(
 ) (*clientServer, error) {
 	logger, limits, timeout := c.Node.Logger, c.Node.Limits, c.Node.RequestTimeout
 	mux, opened := newMux(o.Listeners.Clients, connsMax(&c.Node), logger), make(chan struct{})
-	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
+	ledger := c.Auth.Ledger()
+	c.GRPC.ConnContext = countConns(mux, ledger, connsMax(&c.Node))
 	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
 	c.Auth.Timers, c.Auth.Temp, c.Auth.Registry = c.Node.Timers, snapshotDir(&c.Node), registry
 	if dir := snapshotDir(&c.Node); dir != "" {
@@ -93,8 +94,7 @@ func newClientServer(
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry, Primary: primary,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
-		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
-		BurstBytes:     node.PendingWriteBytes(c.Node.MemoryBytes),
+		Ledger: ledger, BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
 		StrictReconfig: c.StrictReconfig, Timers: c.Node.Timers, LearnersMax: c.LearnersMax,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
@@ -107,7 +107,7 @@ func newClientServer(
 			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
 		}, registry),
 		Versions: behind, Followers: followers, Events: o.events, Compare: o.compare,
-		BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
+		Ledger: ledger, BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
 	})
 	s := &clientServer{
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),
@@ -122,7 +122,7 @@ func newClientServer(
 		Server: s.grpc, Store: behind, Maintainer: behind,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
 		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
-		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway,
+		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway, Ledger: ledger,
 	})
 	if err == nil {
 		if err = s.enableTLS(c, registry); err != nil {

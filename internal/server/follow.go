@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -42,6 +43,7 @@ type hostCalls interface {
 	Use(ctx context.Context, f feature.Feature) error
 	HadAuth() bool
 	NoteAuth(enabled bool) error
+	TrustUsersFor(d time.Duration)
 	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	ShardMap() *placement.Map
 	ChangeMap(ctx context.Context, c tenancy.Command) error

@@ -16,6 +16,7 @@ func (s *Server) startMeter(
 	ctx context.Context, c *config.Resolved, registry *prometheus.Registry,
 ) error {
 	c.Meter.Logger, c.Meter.TenantRevision = c.Node.Logger, s.node.TenantRevision
+	c.Meter.Holders = s.node.Ledger().Holders
 	if c.Tracing.Enabled {
 		exporter, err := tracing.New(ctx, c.Tracing, c.Node.Logger)
 		if err != nil {

@@ -125,7 +125,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 		registry.MustRegister(o.Stderr)
 	}
 	c.Auth.Sharer = s.node
-	registry.MustRegister(s.node.Accounts())
+	registry.MustRegister(s.node.Ledger())
 	o.history, o.node, o.compare = s.startSampling(c.Auth.Meter), s.node, s.node.Compare
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {

@@ -3,35 +3,54 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 )
 
-// countedConnContext returns connContext for a port whose connections count for their callers.
-// An HTTP/2 request that is not gRPC counts as a connection, and such requests get half.
-func countedConnContext(connsMax int) func(context.Context, net.Conn) context.Context {
-	conns := admission.NewPool(admission.Connections, connsMax)
-	dialed := conns.Part(connsMax / 2)
+// countConns records a port's connections in the ledger, and returns its connContext. An HTTP/2
+// request that is not gRPC counts as a connection, and such requests get half.
+func countConns(
+	mux *portmux.Mux, ledger *admission.Ledger, connsMax int,
+) func(context.Context, net.Conn) context.Context {
+	ledger.SetSize(admission.Connections, int64(connsMax))
+	ledger.SetSize(admission.Relays, int64(connsMax/2))
+	mux.MakeRoom = func(conn net.Conn) bool { return ledger.MakeRoom(clientOf(conn)) }
+	mux.OnEvict = func(conn net.Conn) {
+		ledger.NoteRefusal(admission.LimitHandshakes, clientOf(conn).Guest())
+	}
 	return func(ctx context.Context, conn net.Conn) context.Context {
-		pool := conns
-		if portmux.IsDialed(conn) {
-			pool = dialed
-		}
-		if counted, closed := pool.WithConn(ctx); portmux.OnClose(conn, closed) {
-			ctx = counted
+		if counted := ledger.Connect(clientOf(conn)); portmux.OnClose(conn, counted.Close) {
+			ctx = admission.WithConn(ctx, counted)
+		} else {
+			counted.Close() // it is the gateway's
 		}
 		return connContext(ctx, conn)
 	}
 }
 
+func clientOf(conn net.Conn) admission.Client {
+	socket, _ := conn.(admission.Socket)
+	return admission.Client{
+		Address: conn.RemoteAddr().String(), Socket: socket,
+		CommonName: certs.ClientName(certs.ConnContext(context.Background(), conn)),
+	}
+}
+
 // claimGatewayConn counts the connection of a request to etcd's JSON API for its caller.
-func (s *clientServer) claimGatewayConn(r *http.Request) error {
+func (s *clientServer) claimGatewayConn(r *http.Request) (*http.Request, error) {
 	token := cmp.Or(r.Header.Get("Grpc-Metadata-Token"), r.Header.Get("Authorization"))
 	c := auth.Credentials{Token: strings.TrimPrefix(token, "Bearer ")}
-	return s.users.KnownAccount(r.Context(), c).ClaimConn(r.Context())
+	account, conn := s.users.KnownAccount(r.Context(), c), admission.ConnOf(r.Context())
+	if r.Header.Del(etcdapi.ConnHeader); conn != nil {
+		r.Header.Set(etcdapi.ConnHeader, fmt.Sprint(conn.ID))
+	}
+	return r.WithContext(admission.WithAccount(r.Context(), account)), conn.Claim(account)
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/server/config"
@@ -27,6 +28,7 @@ type limitedUser struct {
 	*testing.T
 	address string
 	tokens  map[string]string
+	ledger  *admission.Ledger
 }
 
 func (l limitedUser) must(err error) {
@@ -52,6 +54,7 @@ func newLimitedUser(t *testing.T, share kv.Share) limitedUser {
 	s, err := Start(t.Context(), resolved, on(port))
 	l.must(err)
 	t.Cleanup(func() { l.must(s.Stop(context.Background())) })
+	l.ledger = s.node.Ledger()
 	users, ctx := s.clients.users, auth.AsNode(t.Context())
 	hash, err := users.HashPassword(ctx, "p")
 	l.must(err)

@@ -30,7 +30,12 @@ func newLandlord(t *testing.T) *landlord { return newLandlordWith(t, true) }
 func newLandlordWith(t *testing.T, prefixTenants bool) *landlord {
 	c := newCluster(t, "host")
 	c.config.PrefixTenants, c.config.SlowRequest = prefixTenants, 1
-	c.start()
+	return landlordOf(c.start())
+}
+
+// landlordOf enables authentication.
+func landlordOf(c *cluster) *landlord {
+	t := c.t
 	l := &landlord{c, must(grpc.NewClient(c.config.Client,
 		grpc.WithTransportCredentials(insecure.NewCredentials())))}
 	t.Cleanup(func() { _ = l.conn.Close() })

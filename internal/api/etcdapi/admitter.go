@@ -2,11 +2,13 @@ package etcdapi
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
@@ -67,7 +69,7 @@ var _ grpcserver.Admitter = (*admitter)(nil)
 func (g *admitter) Admit(
 	ctx context.Context, method string, md metadata.MD,
 ) (grpcserver.Slot, error) {
-	if err := g.check(md); err != nil {
+	if err := g.check(method, md); err != nil {
 		return nil, err
 	}
 	if asked := md[tenantKey]; len(asked) > 0 && !actsInTenant(method) {
@@ -79,22 +81,41 @@ func (g *admitter) Admit(
 	if g.users != nil && !g.users.Open() {
 		account = g.users.KnownAccount(ctx, credentialsOf(ctx))
 	}
-	if err := account.ClaimConn(ctx); err != nil {
+	if err := admission.ConnOf(ctx).Claim(account); err != nil {
 		return nil, grpcserver.ConnRefusedError("etcdserver: " + err.Error())
 	}
-	limiter := g.limiters.forMethod(method)
-	if limiter == nil {
-		return g.limiters.others.admit(account)
+	return g.limiters.admit(g.withConn(ctx), method, account)
+}
+
+// ConnHeader has the admission.ConnID of a request that the JSON gateway passes on.
+const ConnHeader = "Grpc-Metadata-" + connKey
+
+const connKey = "miruvor-conn"
+
+// withConn gives a call of the JSON gateway the connection of the real client.
+func (g *admitter) withConn(ctx context.Context) context.Context {
+	if auth.Address(ctx) != LinkAddress {
+		return ctx
 	}
-	return admitAt(limiter, account)
+	text := strings.Join(metadata.ValueFromIncomingContext(ctx, connKey), ",")
+	id, _ := strconv.ParseUint(text, 10, 64) // no connection has 0
+	return admission.WithConn(ctx, g.limiters.ledger.Conn(admission.ConnID(id)))
+}
+
+// hasStalled is grpcserver.Options.HasStalled.
+func (g *admitter) hasStalled(ctx context.Context, unread time.Duration) bool {
+	return g.limiters.ledger.HasStalled(g.withConn(ctx), unread)
 }
 
 // check checks the metadata of a call: the client's version, and whether it requires a
 // leader.
-func (g *admitter) check(md metadata.MD) error {
+func (g *admitter) check(method string, md metadata.MD) error {
 	version := md[rpctypes.MetadataClientAPIVersionKey]
 	if len(version) > 0 && !utf8.ValidString(version[0]) {
 		return rpctypes.ErrGRPCInvalidClientAPIVersion
+	}
+	if method == pb.Lease_LeaseKeepAlive_FullMethodName && g.users.HasTenants() {
+		return nil // checkTenant follows
 	}
 	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader(g.maint) {
 		return rpctypes.ErrGRPCNoLeader
@@ -103,25 +124,30 @@ func (g *admitter) check(md metadata.MD) error {
 }
 
 // checkTenant refuses a call that requires a leader, if its caller's tenant has none.
-func (g *admitter) checkTenant(ctx context.Context) error {
+func (g *admitter) checkTenant(ctx context.Context, name string) error {
 	if !g.users.HasTenants() {
 		return nil
 	}
-	if tenant := g.needsLeader(ctx); tenant != nil && g.lacksLeader(tenant) {
+	if tenant := g.needsLeader(ctx, name); tenant != nil && g.lacksLeader(tenant) {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return nil
 }
 
-// needsLeader returns the caller's tenant if the call requires a leader, and else nil.
-func (g *admitter) needsLeader(ctx context.Context) kv.Maintainer {
+// needsLeader returns the caller's tenant if the call requires a leader, and else nil. A tenant's
+// renewals need no leader of the system shard, and fail by themselves without its own.
+func (g *admitter) needsLeader(ctx context.Context, name string) kv.Maintainer {
 	if !requiresLeader(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)) {
 		return nil
 	}
-	if home, ok := g.users.Home(ctx); ok {
-		return home
+	home, isInTenant := g.users.Home(ctx)
+	switch {
+	case !isInTenant:
+		return g.maint
+	case "/"+name == pb.Lease_LeaseKeepAlive_FullMethodName:
+		return nil
 	}
-	return g.maint
+	return home
 }
 
 // lacksLeader reports whether the leader has been missing for longer than a leadership
@@ -141,14 +167,14 @@ func requiresLeader(values []string) bool {
 // endless, and after too long without a leader if the client requires one. The caller
 // must call release.
 func (g *admitter) trackStream(
-	ctx context.Context, endless bool,
+	ctx context.Context, name string,
 ) (_ context.Context, release func()) {
 	ctx, end := context.WithCancelCause(ctx)
-	s := &openStream{end: end, endless: endless, needsLeader: g.needsLeader(ctx)}
+	s := &openStream{end: end, endless: !finiteStreams[name], needsLeader: g.needsLeader(ctx, name)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.open[s] = true
-	if endless && g.draining.Err() != nil {
+	if s.endless && g.draining.Err() != nil {
 		end(rpctypes.ErrGRPCStopped)
 	}
 	if s.needsLeader != nil && g.timer == nil {

@@ -53,22 +53,18 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	few := len(r.RangeEnd) == 0 || r.CountOnly || admission.IsShort(r.Limit)
-	if err := s.api.limiters.waiters.AwaitPort(ctx, few); err != nil {
-		return nil, toEtcdError(err)
-	}
 	var (
 		req  = rangeRequest(r)
 		read kv.RangeResponse
 		err  error
 	)
-	switch waiters := s.api.limiters.waiters; {
+	switch {
 	case len(r.RangeEnd) == 0:
-		read, err = s.api.store.Range(ctx, req)
+		read, err = s.api.readPages(ctx, req)
 	case selects(r):
-		read, err = s.api.readSelection(waiters.ForList(ctx, r.Limit), r, &req)
+		read, err = s.api.readSelection(admission.ForList(ctx), r, &req)
 	default:
-		read, err = s.api.readAll(waiters.ForList(ctx, r.Limit), &req)
+		read, err = s.api.readAll(admission.ForList(ctx), &req)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)
@@ -88,8 +84,8 @@ func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (reply, error) {
 	}
 	single.put = putRequest(r)
 	single.ops[0].Put = &single.put
-	resp, err := s.api.store.Txn(ctx, kv.TxnRequest{Success: single.ops[:]})
-	if err != nil {
+	resp, held, err := s.api.storeTxn(ctx, kv.TxnRequest{Success: single.ops[:]})
+	if held.ReleaseAfter(ctx); err != nil {
 		return nil, toEtcdError(err)
 	}
 	return &putReply{

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -35,10 +36,9 @@ func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error
 
 const (
 	// youngRenewalsMax limits a stream's concurrent renewals. One that runs longer than
-	// youngFor moves to a server-wide pool of oldRenewalsMax slots, so that renewals
+	// youngFor counts in the ledger instead, so that renewals
 	// blocked on a revocation don't hold up the rest.
 	youngRenewalsMax = 256
-	oldRenewalsMax   = 16 << 10
 	youngForMax      = 50 * time.Millisecond
 	// overtakeAfter is how long a response waits for the one before it.
 	overtakeAfter = 500 * time.Millisecond
@@ -111,23 +111,23 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 	r.sending <- struct{}{}
 	<-r.sending
 	r.count.Add(1)
-	slots := make(chan chan struct{}, 1) // the semaphore that holds its slot after aging
+	aged := make(chan *admission.Hold, 1) // nil if it has kept its slot
 	aging := time.AfterFunc(r.youngFor(), func() {
-		select {
-		case r.api.limiters.oldRenewals <- struct{}{}:
+		if old := r.api.limiters.ledger.Open(ctx, admission.Renewals); old.Try(1) {
 			<-r.young
-			slots <- r.api.limiters.oldRenewals
-		default:
-			slots <- r.young
+			aged <- old
 		}
+		close(aged)
 	})
 	return func() {
 		r.count.Add(-1)
-		holder := r.young
 		if !aging.Stop() {
-			holder = <-slots
+			if old := <-aged; old != nil {
+				old.Release()
+				return
+			}
 		}
-		<-holder
+		<-r.young
 	}
 }
 

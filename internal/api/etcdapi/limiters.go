@@ -1,9 +1,9 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -18,34 +18,23 @@ import (
 // watches, maintenance) are cheap or have to work under any load. They are only counted.
 type limiters struct {
 	reads, writes *admission.Port
-	others        callCounter
+	ledger        *admission.Ledger
 	long          longRanges
-	waiters       *admission.Waiters
-	// oldRenewals is a semaphore for slow renewals that have given up their stream's slot.
-	oldRenewals chan struct{}
 }
-
-// othersMax leaves room for a node's maximum of watch streams (see package watch) and as
-// many other streams.
-const othersMax = 32 << 10
 
 // latencyDivisor sets the limiters' latency target: the request timeout divided by it.
 const latencyDivisor = 10
 
-func newLimiters(
-	draining context.Context, requestTimeout time.Duration, longRangeBytes, burstBytes int64,
-) *limiters {
-	target := requestTimeout / latencyDivisor
-	l := &limiters{
+func newLimiters(ledger *admission.Ledger, timeout time.Duration, burstBytes int64) *limiters {
+	if ledger == nil {
+		ledger = admission.NewLedger(admission.Config{RequestTimeout: timeout})
+	}
+	target := timeout / latencyDivisor
+	return &limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
 		writes: admission.NewPort(admission.PortWriteBytes(burstBytes), target, time.Now),
-		long:   longRanges{bytesMax: longRangeBytes, held: map[*admission.Account]int64{}},
-
-		oldRenewals: make(chan struct{}, oldRenewalsMax),
+		ledger: ledger, long: longRanges{ledger, ledger.Size(admission.LongAnswers)},
 	}
-	l.others.pool = admission.NewPool(admission.Streams, othersMax)
-	l.waiters = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
-	return l
 }
 
 // forMethod returns a method's limiter, or nil if its calls are only counted.
@@ -74,13 +63,22 @@ func isRated(name string) bool {
 	return false
 }
 
-// admitAt admits a call, whose bytes are not known yet.
-func admitAt(port *admission.Port, account *admission.Account) (grpcserver.Slot, error) {
-	ticket := port.Admit(account, 0)
-	if ticket == nil {
+// admit admits a call, whose bytes are not known yet. user is nil for a guest.
+func (r *limiters) admit(
+	ctx context.Context, method string, user *admission.Account,
+) (grpcserver.Slot, error) {
+	conn := admission.ConnOf(ctx)
+	if port := r.forMethod(method); port != nil {
+		if ticket := port.Admit(cmp.Or(user, admission.AccountOf(ctx)), conn, 0); ticket != nil {
+			return portSlot{ticket}, nil
+		}
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return portSlot{ticket}, nil
+	held, err := r.ledger.Take(admission.WithAccount(ctx, user), admission.Streams, 1)
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	return countedCall{held}, nil
 }
 
 // portSlot is the grpcserver.Slot of a read or a write.
@@ -99,25 +97,8 @@ func (s portSlot) Release(bytes int, code codes.Code) {
 	s.Ticket.Release(bytes, wasServed(code))
 }
 
-// callCounter limits the number of calls and ignores their bytes.
-type callCounter struct {
-	live atomic.Int64
-	pool *admission.Pool
-}
-
-func (c *callCounter) admit(account *admission.Account) (grpcserver.Slot, error) {
-	if c.live.Add(1) > othersMax || c.pool.Take(account) != nil {
-		c.live.Add(-1)
-		return nil, rpctypes.ErrGRPCRequestTooManyRequests
-	}
-	return countedCall{c, account}, nil
-}
-
-// countedCall is the grpcserver.Slot of a callCounter.
-type countedCall struct {
-	counter *callCounter
-	account *admission.Account
-}
+// countedCall is the grpcserver.Slot of any other call. It ignores the bytes.
+type countedCall struct{ held *admission.Hold }
 
 // Reserve implements grpcserver.Slot.
 func (countedCall) Reserve(int) error { return nil }
@@ -126,10 +107,7 @@ func (countedCall) Reserve(int) error { return nil }
 func (countedCall) Charge(int) {}
 
 // Release implements grpcserver.Slot.
-func (c countedCall) Release(int, codes.Code) {
-	c.counter.live.Add(-1)
-	c.counter.pool.Return(c.account, 1)
-}
+func (c countedCall) Release(int, codes.Code) { c.held.Release() }
 
 // wasServed reports whether a call with this code finished in time, and so counts as throughput.
 func wasServed(code codes.Code) bool {

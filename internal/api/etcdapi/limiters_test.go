@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
@@ -14,11 +15,11 @@ import (
 // TestOtherCallsAreBounded: the number of streams and waiting calls is bounded, and
 // they don't count for the limits of reads and writes.
 func TestOtherCallsAreBounded(t *testing.T) {
-	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0, 0)
+	limiters := newLimiters(nil, requestTimeoutDefault, 0)
 	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
 	var last grpcserver.Slot
-	for i := range othersMax {
+	for i := range limiters.ledger.Size(admission.Streams) * 3 / 4 {
 		slot, err := g.Admit(t.Context(), watch, nil)
 		if err != nil {
 			t.Fatalf("stream %d: %v", i, err)
@@ -37,7 +38,8 @@ func TestOtherCallsAreBounded(t *testing.T) {
 			t.Errorf("put: %v, with the slot of streams: %t", err, slot == last)
 		}
 		last.Release(0, codes.OK)
-		if _, err := g.Admit(t.Context(), watch, nil); err != nil {
+		var err error
+		if last, err = g.Admit(t.Context(), watch, nil); err != nil {
 			t.Errorf("after one has ended: %v", err)
 		}
 	}

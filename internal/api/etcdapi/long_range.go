@@ -3,8 +3,6 @@ package etcdapi
 import (
 	"cmp"
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
@@ -17,26 +15,9 @@ import (
 // exhaust memory. So each request reserves its memory before it reads the second page,
 // and holds none while it waits. The memory is released once the response is sent.
 type longRanges struct {
-	// bytesMax bounds all of them together; 0 is no bound.
+	ledger *admission.Ledger
+	// bytesMax bounds all of them together.
 	bytesMax int64
-
-	mu      sync.Mutex
-	bytes   int64
-	waiting []*longRange
-	// held divides bytes by account.
-	held map[*admission.Account]int64
-}
-
-// longRange is a response that has memory, or waits for it.
-type longRange struct {
-	bytes   int64
-	account *admission.Account
-	// admitted is closed once the memory is reserved.
-	admitted chan struct{}
-}
-
-func newLongRange(ctx context.Context, size responseSize) *longRange {
-	return &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
 }
 
 // responseSize is the size of a response: its number of keys, and the bytes of its
@@ -61,102 +42,41 @@ func (s responseSize) memory() int64 {
 	return 2*s.bytes + s.keys*(keyValueBytes+pairBytesMax)
 }
 
+// isBounded is false for a node that does not know its memory.
+func (l *longRanges) isBounded() bool { return l.bytesMax != admission.Unlimited }
+
 // fits reports whether a response can be sent at all.
 func (l *longRanges) fits(s responseSize) bool {
-	return s.bytes <= responseBytesMax && (l.bytesMax == 0 || s.memory() <= l.bytesMax)
+	return s.bytes <= responseBytesMax && s.memory() <= l.bytesMax
 }
 
-// tryReserve reserves memory for a response until ctx ends. It returns nil unless there is enough
-// and no other response waits.
-func (l *longRanges) tryReserve(ctx context.Context, size responseSize) *longRange {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	w := newLongRange(ctx, size)
-	if !l.fits(size) || l.blocks(w) {
+// tryReserve reserves memory for a response until ctx ends. It returns nil instead of waiting.
+func (l *longRanges) tryReserve(ctx context.Context, size responseSize) *admission.Hold {
+	held := l.ledger.Open(ctx, admission.LongAnswers)
+	if !l.fits(size) || !held.Try(size.memory()) {
 		return nil
 	}
-	l.add(w.account, w.bytes)
-	context.AfterFunc(ctx, func() { l.shrink(w, responseSize{}) })
-	return w
+	held.ReleaseAfter(ctx)
+	return held
 }
 
 // mustWait reports whether reserve would wait now.
 func (l *longRanges) mustWait(ctx context.Context, size responseSize) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.blocks(newLongRange(ctx, size))
+	held := l.ledger.Open(ctx, admission.LongAnswers)
+	defer held.Release()
+	return !held.Try(size.memory())
 }
-
-func (l *longRanges) blocks(w *longRange) bool { return len(l.waiting) > 0 || !l.hasRoom(w) }
 
 // reserve waits until there is memory for a response that fits. It returns the error of
 // ctx, or kv.ErrTooManyRequests.
-func (l *longRanges) reserve(ctx context.Context, size responseSize) (*longRange, error) {
+func (l *longRanges) reserve(ctx context.Context, size responseSize) (*admission.Hold, error) {
 	defer meter.From(ctx).AddWait(time.Now())
-	w := newLongRange(ctx, size)
-	w.admitted = make(chan struct{})
-	l.mu.Lock()
-	l.waiting = append(l.waiting, w)
-	l.admit()
-	l.mu.Unlock()
-	expiry := time.NewTimer(longRangeWaitMax)
-	defer expiry.Stop()
-	var err error
-	select {
-	case <-w.admitted:
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-expiry.C:
-		err = kv.Because(kv.ErrTooManyRequests, "the answers to other long ranges take all the "+
-			"memory that there is for them; ask in parts, with a limit")
+	waiting, cancel := context.WithTimeout(ctx, longRangeWaitMax)
+	defer cancel()
+	held, err := l.ledger.Await(waiting, admission.LongAnswers, size.memory())
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if i := slices.Index(l.waiting, w); i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
-		l.admit() // those behind it may need less
-		return nil, err
-	}
-	context.AfterFunc(ctx, func() { l.shrink(w, responseSize{}) })
-	return w, nil
-}
-
-// admit reserves memory for the callers that hold least, and among these for the response that has
-// waited longest. The lock is held.
-func (l *longRanges) admit() {
-	for len(l.waiting) > 0 {
-		w := slices.MinFunc(l.waiting, func(a, b *longRange) int {
-			return cmp.Compare(l.held[a.account], l.held[b.account])
-		})
-		if !l.hasRoom(w) {
-			return
-		}
-		l.add(w.account, w.bytes)
-		close(w.admitted)
-		l.waiting = slices.DeleteFunc(l.waiting, func(o *longRange) bool { return o == w })
-	}
-}
-
-// hasRoom reports whether a response fits now. Beside other callers, one must leave as much free
-// as it holds already.
-func (l *longRanges) hasRoom(w *longRange) bool {
-	free := l.bytesMax - l.bytes - w.bytes
-	return l.bytesMax == 0 || free >= l.held[w.account] || free >= 0 && !w.account.Competes()
-}
-
-func (l *longRanges) add(a *admission.Account, bytes int64) {
-	l.bytes += bytes
-	if l.held[a] += bytes; l.held[a] == 0 {
-		delete(l.held, a)
-	}
-}
-
-// shrink releases what w has reserved beyond a size.
-func (l *longRanges) shrink(w *longRange, size responseSize) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	excess := max(w.bytes-size.memory(), 0)
-	w.bytes -= excess
-	l.add(w.account, -excess)
-	l.admit()
+	held.ReleaseAfter(ctx)
+	return held, nil
 }

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
+// LedgerOf returns a ledger with memory for long ranges; 0 is no bound.
+func LedgerOf(bytes int64) *admission.Ledger {
+	l := admission.NewLedger(admission.Config{})
+	l.SetSize(admission.LongAnswers, cmp.Or(bytes, admission.Unlimited))
+	return l
+}
+
 // TestLongRangesWaitForMemory: two ranges of 10 pages don't fit at the same time. The
 // second one waits until the first is sent, and fails if that takes too long. A range
 // of a single page never waits.
@@ -28,7 +36,7 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		api := New(Options{Store: store, Maintainer: store, LongRangeBytes: 5000})
+		api := New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(5000)})
 		read := func(ctx context.Context, limit int) error {
 			resp, err := api.readAll(ctx, &kv.RangeRequest{
 				Range: kv.Range{Start: []byte("a")}, Limit: limit, WantCount: limit > 1,
@@ -56,8 +64,8 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 		}
 		cancel()
 		synctest.Wait()
-		if api.limiters.long.bytes != 0 || len(api.limiters.long.waiting) != 0 {
-			t.Errorf("%d bytes are left", api.limiters.long.bytes)
+		if left := api.limiters.ledger.Holders(); len(left) != 0 {
+			t.Errorf("%+v is left", left)
 		}
 		api.limiters.long.bytesMax = 1000
 		if code := status.Code(read(t.Context(), 10)); code != codes.ResourceExhausted {
@@ -68,9 +76,9 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 
 func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		accounts := admission.NewAccounts(time.Second)
+		accounts := LedgerOf(1000)
 		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, true)
-		long := &newLimiters(t.Context(), time.Second, 1000, 0).long
+		long := &newLimiters(accounts, time.Second, 0).long
 		reserve := func(name string) error {
 			ctx := admission.WithAccount(t.Context(), accounts.Of(name))
 			_, err := long.reserve(ctx, responseSize{bytes: 100})
@@ -103,10 +111,13 @@ func TestEstimateRefusesNothing(t *testing.T) {
 				}
 				value = nil
 			}
-			api := New(Options{Store: store, Maintainer: store, LongRangeBytes: c.memory})
-			others := api.limiters.long.tryReserve(t.Context(), responseSize{bytes: c.othersBytes})
+			api := New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(c.memory)})
+			ledger := api.limiters.ledger
+			other := admission.WithConn(t.Context(), ledger.Connect(admission.Client{}))
+			others := api.limiters.long.tryReserve(other, responseSize{bytes: c.othersBytes})
 			resp, err := api.readAll(t.Context(), &kv.RangeRequest{})
-			held := api.limiters.long.bytes - others.bytes
+			others.Release()
+			held := ledger.Holders()[0].AnswerBytes
 			if err != nil || len(resp.KVs) != 100 || held > 100_000 {
 				t.Errorf("%s: %d keys in %d bytes, %v", name, len(resp.KVs), held, err)
 			}

@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -17,8 +16,6 @@ import (
 type maintenanceServer struct {
 	pb.UnimplementedMaintenanceServer
 	api *API
-	// snapshots limits how many snapshots are written at the same time.
-	snapshots auth.Slots
 }
 
 // Status returns the status of the node.

@@ -1,11 +1,11 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"os"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
@@ -32,6 +33,11 @@ func (s *maintenanceServer) Snapshot(
 		}
 	}
 	defer prometheus.NewTimer(s.api.metrics.snapshots).ObserveDuration()
+	held, err := s.api.limiters.ledger.Await(ctx, admission.Files, 1)
+	if err != nil {
+		return toEtcdError(cmp.Or(ctx.Err(), err))
+	}
+	defer held.Release()
 	file, err := filesort.Temporary(s.api.snapshotDir)
 	if err != nil {
 		return toEtcdError(err)
@@ -44,26 +50,16 @@ func (s *maintenanceServer) Snapshot(
 	return toEtcdError(sendSnapshot(stream, file, size))
 }
 
-// snapshotsMax tenants write a snapshot at once. Others try again after snapshotPause.
-const (
-	snapshotsMax  = 3
-	snapshotPause = 50 * time.Millisecond
-)
-
-// writeSnapshot writes one snapshot of a tenant at a time. Sending is concurrent, so a stalled
+// writeSnapshot writes one snapshot of a caller at a time. Sending is concurrent, so a stalled
 // client blocks no other.
 func (s *maintenanceServer) writeSnapshot(
 	ctx context.Context, tables *auth.Tables, file *os.File,
 ) (size int64, err error) {
-	tenant := auth.BoundShard(ctx)
-	for !s.snapshots.Take(tenant, 1, snapshotsMax) {
-		select {
-		case <-time.After(snapshotPause):
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		}
+	writing, err := s.api.limiters.ledger.Await(ctx, admission.Snapshots, 1)
+	if err != nil {
+		return 0, cmp.Or(ctx.Err(), err)
 	}
-	defer s.snapshots.Release(tenant)
+	defer writing.Release()
 	owner, err := s.api.users.BoundSettings(ctx)
 	if err != nil {
 		return 0, err

@@ -74,8 +74,8 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			}
 			methodMetrics.observe(err, request.Age())
 		}()
-		ctx = withCredentials(ctx, g.users, false)
-		if err := g.admitCaller(ctx, rated); err != nil {
+		ctx = withCredentials(g.admitter.withConn(ctx), g.users, false)
+		if err := g.admitCaller(ctx, name, rated); err != nil {
 			return nil, err
 		}
 		return handle(srv, ctx, decode, by)
@@ -84,8 +84,8 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 
 // admitCaller checks the caller's tenant. If the method is rated, it waits until the caller's share
 // allows a call.
-func (g middleware) admitCaller(ctx context.Context, rated bool) error {
-	if err := g.admitter.checkTenant(ctx); err != nil || !rated {
+func (g middleware) admitCaller(ctx context.Context, name string, rated bool) error {
+	if err := g.admitter.checkTenant(ctx, name); err != nil || !rated {
 		return err
 	}
 	return toEtcdError(admission.AccountOf(ctx).AwaitRequest(ctx))
@@ -112,10 +112,10 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 			active.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
-		ctx, release := g.admitter.trackStream(
-			withCredentials(stream.Context(), g.users, true), !finiteStreams[name])
+		ctx := withCredentials(g.admitter.withConn(stream.Context()), g.users, true)
+		ctx, release := g.admitter.trackStream(ctx, name)
 		defer release()
-		if err := g.admitCaller(ctx, isRated(name)); err != nil {
+		if err := g.admitCaller(ctx, name, isRated(name)); err != nil {
 			return err
 		}
 		// A handler blocked in Send or Recv wakes only when the stream ends, so it may

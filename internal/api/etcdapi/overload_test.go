@@ -194,7 +194,8 @@ func TestUnreadLongRangeCountsAsAPage(t *testing.T) {
 				}
 			}
 			conn := serve(t, etcdapi.Options{
-				Store: store, Maintainer: store, LongRangeBytes: c.memory, Registry: registry,
+				Store: store, Maintainer: store, Registry: registry,
+				Ledger: etcdapi.LedgerOf(c.memory),
 			})
 			call, err := conn.NewStream(t.Context(), &grpc.StreamDesc{}, pb.KV_Range_FullMethodName)
 			if err != nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
@@ -51,11 +52,22 @@ func atOneRevision(
 	return kv.RangeResponse{}, kv.ErrTimeout // clients retry it
 }
 
+// readPage reads one page, once there is memory for it.
+func (a *API) readPage(
+	ctx context.Context, req kv.RangeRequest,
+) (kv.RangeResponse, *admission.Hold, error) {
+	return a.limiters.ledger.Range(ctx, &req, func() (kv.RangeResponse, error) {
+		return a.store.Range(ctx, req)
+	})
+}
+
 func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	resp, err := a.store.Range(ctx, req)
+	resp, page, err := a.readPage(ctx, req)
 	if err != nil || !hasMorePages(&req, &resp) {
+		page.ReleaseAfter(ctx)
 		return resp, err
 	}
+	defer page.Release()
 	long := &a.limiters.long
 	size, err := a.estimate(ctx, &req, &resp)
 	if err != nil {
@@ -68,22 +80,24 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 		if size, err = a.verify(ctx, req, first, size); err != nil {
 			return resp, err
 		}
+		page.Release()
 		if reserved, err = long.reserve(ctx, size); err != nil {
 			return resp, err
 		}
 		if resp, err = a.store.Range(kv.WithContinuation(ctx), req); err != nil {
-			long.shrink(reserved, responseSize{})
+			reserved.Release()
 			return resp, err
 		}
 	}
 	resp.KVs = slices.Grow(resp.KVs, int(max(size.keys-int64(len(resp.KVs)), 0)))
 	read, err := a.readRest(ctx, req, &resp)
 	if err != nil {
-		long.shrink(reserved, responseSize{}) // the next attempt reserves its own
+		reserved.Release() // the next attempt reserves its own
 		return resp, err
 	}
-	long.shrink(reserved, read)
-	if long.bytesMax > 0 {
+	reserved.Set(read.memory())
+	reserved.ReleaseAfter(ctx) // again: it may have ended before
+	if long.isBounded() {
 		// Don't charge the reserved memory to the port as well, or one slow client would
 		// block all reads. Do charge the excess: later pages may have much larger values
 		// than the first.
@@ -101,7 +115,7 @@ func hasMorePages(req *kv.RangeRequest, page *kv.RangeResponse) bool {
 func (a *API) estimate(
 	ctx context.Context, req *kv.RangeRequest, first *kv.RangeResponse,
 ) (responseSize, error) {
-	if a.limiters.long.bytesMax == 0 {
+	if !a.limiters.long.isBounded() {
 		return responseSize{}, nil
 	}
 	keys := first.Count

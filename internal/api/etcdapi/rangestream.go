@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -27,7 +28,8 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServe
 	c.left = limitOf(r)
 	request := s.api.meter.Begin(stream.Context(), "etcdserverpb.KV/RangeStream")
 	defer request.End()
-	first := s.api.limiters.waiters.ForStream(request, r.Limit)
+	defer func() { c.held.Release() }()
+	first := admission.ForStream(request)
 	for ctx, rest := first, kv.WithContinuation(first); !c.done; ctx = rest {
 		chunk, err := c.next(ctx)
 		if err != nil {
@@ -79,6 +81,8 @@ type chunks struct {
 	current kv.Revision
 	sent    int64
 	done    bool
+	// held is the memory of the last chunk.
+	held *admission.Hold
 }
 
 // next reads the next chunk.
@@ -87,8 +91,9 @@ func (c *chunks) next(ctx context.Context) (*chunkReply, error) {
 	if c.left > 0 {
 		c.req.Limit = min(c.size, c.left)
 	}
-	read, err := c.api.store.Range(ctx, c.req)
-	if err != nil {
+	c.held.Release()
+	read, held, err := c.api.readPage(ctx, c.req)
+	if c.held = held; err != nil {
 		return nil, err
 	}
 	if c.current == 0 {

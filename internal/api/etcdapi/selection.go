@@ -48,7 +48,11 @@ func (a *API) readSelection(
 	ctx context.Context, r *pb.RangeRequest, req *kv.RangeRequest,
 ) (kv.RangeResponse, error) {
 	resp, err := atOneRevision(req, func(req kv.RangeRequest) (kv.RangeResponse, error) {
-		return a.selectFromPages(ctx, r, req)
+		resp, held, err := a.limiters.ledger.Range(ctx, &req, func() (kv.RangeResponse, error) {
+			return a.selectFromPages(ctx, r, req)
+		})
+		held.ReleaseAfter(ctx)
+		return resp, err
 	})
 	if errors.Is(err, errManySelected) {
 		return a.readAll(ctx, req)

@@ -73,7 +73,7 @@ func selected(t *testing.T, api *API, store *smallPages, r *pb.RangeRequest) kv.
 func TestSelectionNeedsNoMemoryForTheRange(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	store := newSmallPages(t, rng, 3)
-	api := New(Options{Store: store, Maintainer: store, LongRangeBytes: 1})
+	api := New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(1)})
 	targets := []pb.RangeRequest_SortTarget{
 		pb.RangeRequest_KEY, pb.RangeRequest_CREATE, pb.RangeRequest_MOD, pb.RangeRequest_VALUE,
 	}
@@ -101,7 +101,7 @@ func TestLargeSelectionReservesMemory(t *testing.T) {
 	store := newSmallPages(t, rand.New(rand.NewPCG(1, 2)), selectionBytesMax/50)
 	r := &pb.RangeRequest{MinModRevision: 1}
 	selected(t, New(Options{Store: store, Maintainer: store}), store, r)
-	tight := New(Options{Store: store, Maintainer: store, LongRangeBytes: selectionBytesMax})
+	tight := New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(selectionBytesMax)})
 	if _, err := (&kvServer{api: tight}).get(t.Context(), r); err == nil {
 		t.Error("the response takes more memory than there is for it")
 	}
@@ -110,7 +110,7 @@ func TestLargeSelectionReservesMemory(t *testing.T) {
 // The revision of the first page is compacted before the third is read.
 func TestSelectionStartsOverAfterCompaction(t *testing.T) {
 	store := newSmallPages(t, rand.New(rand.NewPCG(1, 2)), 3)
-	server := &kvServer{api: New(Options{Store: store, Maintainer: store, LongRangeBytes: 1})}
+	server := &kvServer{api: New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(1)})}
 	var last kv.Revision
 	store.before = func() {
 		if store.pages != 3 {

@@ -62,8 +62,8 @@ type Options struct {
 	// SnapshotDir is the directory for snapshots until they are sent. Empty is the
 	// system's directory for temporary files.
 	SnapshotDir string
-	// LongRangeBytes limits the memory for responses to long ranges; 0 is no limit.
-	LongRangeBytes int64
+	// Ledger is the node's; nil makes a new one.
+	Ledger *admission.Ledger
 	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
 	BurstBytes int64
 }
@@ -113,7 +113,7 @@ func New(opts Options) *API {
 		metrics:          newMetrics(opts.Registry),
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
-	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes, opts.BurstBytes)
+	a.limiters = newLimiters(opts.Ledger, opts.RequestTimeout, opts.BurstBytes)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
 		strict: opts.StrictReconfig, learnersMax: opts.LearnersMax,

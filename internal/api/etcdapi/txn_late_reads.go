@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -17,7 +18,7 @@ func (a *API) writeThenRead(ctx context.Context, req kv.TxnRequest) (kv.TxnRespo
 	if err := a.limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if err := a.reserveResults(a.limiters.waiters.ForList(ctx, 0), &req); err != nil {
+	if err := a.reserveResults(admission.ForList(ctx), &req); err != nil {
 		return kv.TxnResponse{}, err
 	}
 	resp, err := a.store.Txn(ctx, *mapOps(&req, withoutRead))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -27,7 +28,8 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 		soon, cancel = context.WithTimeout(ctx, a.timers.Beyond(leaderWaitMax))
 		defer cancel()
 	}
-	resp, err := a.store.Txn(soon, req)
+	resp, held, err := a.storeTxn(soon, req)
+	held.ReleaseAfter(ctx)
 	if err != nil && (serializable || errors.Is(err, kv.ErrTooLarge) && mvcc.ReadOnly(&req)) {
 		return a.txnByRanges(ctx, req)
 	}
@@ -35,6 +37,15 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 		return a.writeThenRead(ctx, req)
 	}
 	return resp, err
+}
+
+// storeTxn passes a transaction to the store, once there is memory for its answer.
+func (a *API) storeTxn(
+	ctx context.Context, req kv.TxnRequest,
+) (kv.TxnResponse, *admission.Hold, error) {
+	return a.limiters.ledger.Txn(ctx, &req, func() (kv.TxnResponse, error) {
+		return a.store.Txn(ctx, req)
+	})
 }
 
 // isSerializable reports whether req has operations, and all are serializable ranges.
@@ -50,7 +61,7 @@ func (a *API) txnByRanges(ctx context.Context, req kv.TxnRequest) (kv.TxnRespons
 	if err := a.limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	ctx = a.limiters.waiters.ForList(ctx, 0)
+	ctx = admission.ForList(ctx)
 	for range snapshotTries {
 		t := rangeTxn{api: a, serializable: isSerializable(&req), at: kv.RevisionMax}
 		if err := t.chooseRevision(ctx, &req); err != nil {
@@ -190,7 +201,7 @@ func (t *rangeTxn) eachPage(
 // and waited for more could deadlock. release frees it earlier.
 func (t *rangeTxn) reserve(ctx context.Context) (release func(), _ error) {
 	long := &t.api.limiters.long
-	if t.size.bytes <= pageBytesMax || long.bytesMax == 0 {
+	if !long.isBounded() {
 		return func() {}, nil
 	}
 	reserved, err := long.reserve(ctx, t.size)
@@ -198,7 +209,7 @@ func (t *rangeTxn) reserve(ctx context.Context) (release func(), _ error) {
 		return nil, err
 	}
 	grpcserver.LimitCharge(ctx, pageBytesMax)
-	return func() { long.shrink(reserved, responseSize{}) }, nil
+	return reserved.Release, nil
 }
 
 // read fills the response, once there is memory for it.

@@ -100,7 +100,7 @@ func TestDeleteThenRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	remove := func(memory int64) (reply, error) {
-		s := kvServer{api: New(Options{Store: store, Maintainer: store, LongRangeBytes: memory})}
+		s := kvServer{api: New(Options{Store: store, Maintainer: store, Ledger: LedgerOf(memory)})}
 		r := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), PrevKv: true}
 		return s.delete(t.Context(), r)
 	}

@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"google.golang.org/grpc"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
@@ -10,7 +11,7 @@ import (
 // batch of this size fits into the memory that a server keeps for messages.
 const (
 	outboxMessagesMax = 256
-	outboxBytesMax    = 32 << 10
+	outboxBytesMax    = admission.SendBufferBytes
 )
 
 // headBytes is the approximate size of a message without its events.

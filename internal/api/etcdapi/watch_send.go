@@ -2,11 +2,13 @@ package etcdapi
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
 // watchSender sends all responses of a stream.
@@ -165,7 +167,11 @@ func (s *watchSender) sendEvents(w *watch, resp *kv.WatchResponse) error {
 func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event) error {
 	encoded := s.api.events.encode(events)
 	if encoded == nil {
-		return s.sendLong(m, events)
+		return s.sendLong(m.long(events))
+	}
+	if len(encoded.bytes) > 4*longPartBytes { // the outbox would copy them for each stream
+		parts := slices.Values([][]byte{m.append(nil), encoded.bytes})
+		return s.sendLong(&grpcserver.Long{Size: m.size() + len(encoded.bytes), Parts: parts})
 	}
 	m.events = encoded.bytes
 	return s.out.putEvents(m)
@@ -173,11 +179,10 @@ func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event) error {
 
 // sendLong sends a message of any size, as for the delete of a large range, after those in the
 // outbox.
-func (s *watchSender) sendLong(m eventsMessage, events []kv.Event) error {
+func (s *watchSender) sendLong(long *grpcserver.Long) error {
 	if err := s.out.flush(); err != nil {
 		return err
 	}
-	long := m.long(events)
 	s.api.metrics.compat.traffic.sent.Add(int64(long.Size)) // the codec does not see it
 	return s.client.SendMsg(long)
 }

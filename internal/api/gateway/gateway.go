@@ -28,13 +28,12 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"github.com/gorilla/websocket"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
@@ -69,8 +68,10 @@ type Options struct {
 	Limits kv.Limits
 	// Registry, if not nil, gets the metrics of health checks.
 	Registry prometheus.Registerer
-	// ClaimConn, if not nil, may refuse the connection of a request under /v3/.
-	ClaimConn func(*http.Request) error
+	// ClaimConn, if not nil, gives a request under /v3/ its account, or refuses its connection.
+	ClaimConn func(*http.Request) (*http.Request, error)
+	// Ledger is the node's; nil makes a new one.
+	Ledger *admission.Ledger
 }
 
 // Gateway is the handler that New returns. Close it after the last request.
@@ -83,17 +84,18 @@ type Gateway struct {
 	probes     map[string]http.Handler
 	link       *link
 	opened     <-chan struct{}
-	claimConn  func(*http.Request) error
+	claimConn  func(*http.Request) (*http.Request, error)
 	noServices bool
-	// unsent counts the bytes of long responses that clients have not read yet.
-	unsent atomic.Int64
 }
 
 // New makes the gateway.
 func New(opts Options) (*Gateway, error) {
 	opts.RequestTimeout = cmp.Or(opts.RequestTimeout, requestTimeoutDefault)
 	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
-	link, err := newLink(opts.Server)
+	if opts.Ledger == nil {
+		opts.Ledger = admission.NewLedger(admission.Config{})
+	}
+	link, err := newLink(opts.Server, memory{opts.Ledger})
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +161,10 @@ func currentPath(path string) string {
 
 // serveService forwards a request under /v3/ to the gRPC server.
 func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path string) {
-	if !g.awaitOpen(r.Context()) || !g.admitConn(w, r) {
+	if !g.awaitOpen(r.Context()) {
+		return
+	}
+	if r = g.admitConn(w, r); r == nil {
 		return
 	}
 	if path != r.URL.Path {
@@ -168,26 +173,25 @@ func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path stri
 	}
 	if longRunning[strings.TrimPrefix(path, servicesPath)] {
 		clearDeadlines(w)
-	} else if !websocket.IsWebSocketUpgrade(r) {
-		w = countingWriter{w, &g.unsent}
 	}
 	g.services.ServeHTTP(w, r)
 }
 
-// admitConn reports whether the caller may use the connection. If not, it has answered.
-func (g *Gateway) admitConn(w http.ResponseWriter, r *http.Request) bool {
+// admitConn returns the request to pass on, or answers it and returns nil.
+func (g *Gateway) admitConn(w http.ResponseWriter, r *http.Request) *http.Request {
 	if g.claimConn == nil {
-		return true
+		return r
 	}
-	err := g.claimConn(r)
+	r, err := g.claimConn(r)
 	if err != nil {
 		w.Header().Set("Connection", "close")
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusTooManyRequests)
 		refusal := map[string]any{"code": codes.ResourceExhausted, "message": err.Error()}
 		_ = json.NewEncoder(w).Encode(refusal)
+		return nil
 	}
-	return err == nil
+	return r
 }
 
 // awaitOpen waits for Options.Opened. It returns false if ctx ends first.

@@ -17,6 +17,9 @@ import (
 // direction.
 const linkBytes = 256 << 10
 
+// linkWindowBytes bounds what gRPC buffers for a client that does not read.
+const linkWindowBytes = 64 << 10
+
 // link is an in-process connection to the gRPC server.
 type link struct {
 	conn     *grpc.ClientConn
@@ -25,13 +28,15 @@ type link struct {
 	served chan error
 }
 
-func newLink(server *grpcserver.Server) (*link, error) {
+func newLink(server *grpcserver.Server, held memory) (*link, error) {
 	l := &link{listener: bufconn.Listen(linkBytes), served: make(chan error, 1)}
 	conn, err := grpc.NewClient("passthrough:///miruvor",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return l.listener.DialContext(ctx)
 		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithUnaryInterceptor(held.unary), grpc.WithStreamInterceptor(held.stream),
+		grpc.WithStaticStreamWindowSize(linkWindowBytes), grpc.WithStaticConnWindowSize(16<<20),
 		// The services limit requests and responses.
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),

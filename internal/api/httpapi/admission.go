@@ -17,22 +17,17 @@ import (
 // maintenance) are cheap or have to work under any load, and are not limited.
 type limiters struct {
 	reads, writes *admission.Port
-	// lists queues range reads for shard capacity. Unsent pages don't count, or a few
-	// slow clients would block all.
-	lists *admission.Waiters
 }
 
 // latencyDivisor sets the limiters' latency target: the request timeout divided by it.
 const latencyDivisor = 10
 
-func newLimiters(draining context.Context, requestTimeout time.Duration, burst int64) limiters {
+func newLimiters(requestTimeout time.Duration, burst int64) limiters {
 	target := requestTimeout / latencyDivisor
-	l := limiters{
+	return limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
 		writes: admission.NewPort(admission.PortWriteBytes(burst), target, time.Now),
 	}
-	l.lists = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
-	return l
 }
 
 // reading wraps handle in the read limiter.
@@ -45,7 +40,7 @@ func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writ
 func (a *api) limited(port *admission.Port, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		body, account := a.bodySize(r), admission.AccountOf(r.Context())
-		ticket := port.Admit(account, body)
+		ticket := port.Admit(account, admission.ConnOf(r.Context()), body)
 		if ticket == nil {
 			return overloadError(port)
 		}
@@ -73,9 +68,34 @@ func (a *api) limited(port *admission.Port, handle handler) handler {
 	}
 }
 
+// readPage reads for a response, once there is memory for that.
+func (a *api) readPage(
+	ctx context.Context, req kv.RangeRequest,
+) (kv.RangeResponse, *admission.Hold, error) {
+	return a.ledger.Range(ctx, &req, func() (kv.RangeResponse, error) {
+		return a.store.Range(ctx, req)
+	})
+}
+
+// read is readPage, and holds the memory until the request ends.
+func (a *api) read(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	resp, held, err := a.readPage(ctx, req)
+	held.ReleaseAfter(ctx)
+	return resp, err
+}
+
+// runTxn is read for a transaction.
+func (a *api) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	resp, held, err := a.ledger.Txn(ctx, &req, func() (kv.TxnResponse, error) {
+		return a.store.Txn(ctx, req)
+	})
+	held.ReleaseAfter(ctx)
+	return resp, err
+}
+
 // claimConn counts a request's connection for its caller, or has it closed.
 func claimConn(w http.ResponseWriter, r *http.Request) error {
-	err := admission.AccountOf(r.Context()).ClaimConn(r.Context())
+	err := admission.ConnOf(r.Context()).Claim(admission.AccountOf(r.Context()))
 	if err != nil {
 		w.Header().Set("Connection", "close")
 	}

@@ -167,12 +167,8 @@ type takingTurns struct {
 }
 
 func (s takingTurns) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	w := admission.WaitersOf(ctx)
-	if w == nil {
+	if !admission.Waits(ctx, &req) || !s.shard.Wait(ctx, 2, func() {}) {
 		return kv.RangeResponse{}, kv.ErrTooManyRequests
-	}
-	if err := w.Wait(ctx, s.shard, func() {}); err != nil {
-		return kv.RangeResponse{}, err
 	}
 	return s.answering.Range(ctx, req)
 }

@@ -58,6 +58,8 @@ type Options struct {
 	RequestTimeout time.Duration
 	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
 	BurstBytes int64
+	// Ledger is the node's; nil makes a new one.
+	Ledger *admission.Ledger
 	// Maintainer has the alarms. If nil, they have no routes.
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
@@ -103,9 +105,9 @@ type api struct {
 	// users is nil without authentication.
 	users *auth.Keeper
 	meter *meter.Meter
-	// inspector is nil without Options.Versions. jobs counts its running calls.
+	// inspector is nil without Options.Versions.
 	inspector *inspect.Inspector
-	jobs      auth.Slots
+	ledger    *admission.Ledger
 
 	limits   kv.Limits
 	limiters limiters
@@ -149,7 +151,10 @@ func New(store kv.Store, opts Options) http.Handler {
 		}
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
-	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.BurstBytes)
+	if a.ledger = opts.Ledger; a.ledger == nil {
+		a.ledger = admission.NewLedger(admission.Config{RequestTimeout: opts.RequestTimeout})
+	}
+	a.limiters = newLimiters(opts.RequestTimeout, opts.BurstBytes)
 	opts.Registry.MustRegister(admission.NewCollector("http",
 		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
 	a.router = newRouter(a.routes(opts))

@@ -96,7 +96,7 @@ func (a *api) write(
 	// Each round finds a later version than the one before, and its tag is in the list.
 	for expected := c.newest(); ; {
 		req.Compares = c.compares(key, expected)
-		resp, err := a.store.Txn(r.Context(), req)
+		resp, err := a.runTxn(r.Context(), req)
 		if err != nil {
 			return resp, err
 		}

@@ -8,19 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-const (
-	// jobsMax bounds the jobs of a node. They may take minutes, so the limiters don't count them.
-	jobsMax       = 16
-	tenantJobsMax = 4
-	// jobProgressInterval is the time between two lines of progress.
-	jobProgressInterval = 250 * time.Millisecond
-)
+// jobProgressInterval is the time between two lines of progress.
+const jobProgressInterval = 250 * time.Millisecond
 
 // jobReport is the result of a job.
 type jobReport interface{ CurrentRevision() kv.Revision }
@@ -73,18 +68,13 @@ func (a *api) runJob(
 
 // beginJob counts a job until end is called. Its context ends when the server drains.
 func (a *api) beginJob(r *http.Request) (_ context.Context, end func(), _ error) {
-	inTenant, _ := a.users.AsNodeInTenant(r.Context())
-	tenant, own := auth.BoundShard(inTenant), jobsMax
-	if tenant != kv.DefaultTenant {
-		own = tenantJobsMax
-	}
-	if !a.jobs.Take(tenant, own, jobsMax) {
-		return nil, nil, fmt.Errorf("%w: this node runs %d requests for du, history, undo "+
-			"and backups, which is the most", kv.ErrTooManyRequests, own)
+	held, err := a.ledger.Take(r.Context(), admission.Jobs, 1)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w; du, history, undo and backups are jobs", err)
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	forget := context.AfterFunc(a.draining, cancel)
-	return ctx, func() { forget(); cancel(); a.jobs.Release(tenant) }, nil
+	return ctx, func() { forget(); cancel(); held.Release() }, nil
 }
 
 // jobStream sends the header with its first line, so that an early error has its own status code.

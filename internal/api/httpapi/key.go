@@ -43,7 +43,7 @@ func (a *api) getKey(w http.ResponseWriter, r *http.Request) error {
 	if err := setReadOptions(r, &req); err != nil {
 		return err
 	}
-	resp, err := a.store.Range(r.Context(), req)
+	resp, err := a.read(r.Context(), req)
 	if err != nil {
 		return err
 	}

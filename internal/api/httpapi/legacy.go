@@ -52,7 +52,7 @@ func (a *api) originalRead(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	resp, err := a.store.Range(r.Context(), kv.RangeRequest{Range: kv.PointRange(args[0])})
+	resp, err := a.read(r.Context(), kv.RangeRequest{Range: kv.PointRange(args[0])})
 	if err != nil {
 		return err
 	}

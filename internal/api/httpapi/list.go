@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/http"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -93,7 +94,7 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 	if req.BytesMax == 0 || req.BytesMax > pageBytesMax {
 		req.BytesMax = pageBytesMax
 	}
-	resp, err := a.store.Range(a.limiters.lists.ForList(r.Context(), int64(req.Limit)), req)
+	resp, err := a.read(admission.ForList(r.Context()), req)
 	if err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func (a *api) deleteKeys(w http.ResponseWriter, r *http.Request) error {
 		return kv.Invalid("no keys are named: give prefix, start or end; prefix= is every key")
 	}
 	del := &kv.DeleteRequest{Range: keys, PrevKV: prev}
-	resp, err := a.store.Txn(r.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: del}}})
+	resp, err := a.runTxn(r.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: del}}})
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -23,7 +24,8 @@ const (
 // own status code; a later one is the last line.
 func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) error {
 	s := stream{rc: http.NewResponseController(w), req: req, limit: req.Limit}
-	ctx := a.limiters.lists.ForStream(r.Context(), int64(req.Limit))
+	defer func() { s.held.Release() }()
+	ctx := admission.ForStream(r.Context())
 	page, err := s.next(ctx, a)
 	if err != nil {
 		return err
@@ -36,6 +38,7 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 	}
 	rest := kv.WithContinuation(ctx)
 	for s.send(w, &page) {
+		page = kv.RangeResponse{} // the next may have to wait for its memory
 		if page, err = s.next(rest, a); err != nil {
 			s.end(w, r, err)
 			return err
@@ -60,10 +63,12 @@ type stream struct {
 	// limit is how many keys may still be sent, if there is a limit.
 	limit int
 	buf   []byte
+	// held is the memory of the last page.
+	held *admission.Hold
 }
 
 // next reads the next page.
-func (s *stream) next(ctx context.Context, a *api) (kv.RangeResponse, error) {
+func (s *stream) next(ctx context.Context, a *api) (resp kv.RangeResponse, err error) {
 	page := s.req
 	page.WantCount = false
 	page.BytesMax = streamBytesMax
@@ -71,12 +76,15 @@ func (s *stream) next(ctx context.Context, a *api) (kv.RangeResponse, error) {
 	if s.req.Limit > 0 {
 		page.Limit = min(streamKeysMax, s.limit)
 	}
-	return a.store.Range(ctx, page)
+	s.buf = nil
+	s.held.Release()
+	resp, s.held, err = a.readPage(ctx, page)
+	return resp, err
 }
 
 // send writes page and reports whether there is more to send.
 func (s *stream) send(w http.ResponseWriter, page *kv.RangeResponse) bool {
-	s.buf = s.buf[:0]
+	s.buf = make([]byte, 0, page.Size()*4/3)
 	for i := range page.KVs {
 		s.buf = kvjson.AppendKeyValue(s.buf, &page.KVs[i], s.req.KeysOnly)
 		s.buf = append(s.buf, '\n')

@@ -29,7 +29,7 @@ func (a *api) txn(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	boundReads(&req)
-	resp, err := a.store.Txn(r.Context(), req)
+	resp, err := a.runTxn(r.Context(), req)
 	if err != nil {
 		return err
 	}

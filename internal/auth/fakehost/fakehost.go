@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -108,6 +109,9 @@ func (*Host) Use(context.Context, feature.Feature) error { return nil }
 
 // HadAuth implements auth.Host.
 func (h *Host) HadAuth() bool { return h.hadAuth.Load() }
+
+// TrustUsersFor implements auth.Host.
+func (*Host) TrustUsersFor(time.Duration) {}
 
 // NoteAuth implements auth.Host.
 func (h *Host) NoteAuth(enabled bool) error {

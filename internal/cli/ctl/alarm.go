@@ -18,7 +18,7 @@ func newAlarm() *cobra.Command {
 		Use:   "alarm",
 		Short: "List alarms, and disarm them",
 		Long: `A node raises an alarm when somebody has to act. While a node is out of disk space,
-the cluster refuses puts and new leases, but accepts deletes and compactions, which
+its shards refuse puts and new leases, but accept deletes and compactions, which
 free space. An alarm stays until it is disarmed. A node that is still out of space
 raises it again at once.`,
 		Example: "  miruvor alarm list\n  miruvor alarm disarm",

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -22,7 +23,8 @@ const topText = `Show who loads the cluster, and below that miruvor status, unti
 Each table has the requests of all nodes, the heaviest rows first. IN and OUT are the
 bytes of keys and values. MEAN and MAX are latencies. LAG is by how many revisions the
 slowest watch is behind. A prefix includes the longer ones that begin with it.
-The table by caller tells which user and address loads which prefix.
+The table by caller tells which user and address loads which prefix. The table by
+holder has what each tenant, user or address holds now, such as unread events.
 
 Users without the role root see only their own requests.`
 
@@ -43,7 +45,7 @@ func newTop() *cobra.Command {
 		statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)},
 
 		by: term.NewChoice("all", "user", "address", "connection", "operation", "prefix", "caller",
-			"tenant"),
+			"tenant", "holder"),
 
 		query: meter.TopQuery{Sort: meter.TopOrders[0]},
 	}
@@ -168,7 +170,28 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 			lines = append(lines, loadLines(table.by, table.rows)...)
 		}
 	}
+	if t.by.Value == "holder" || t.by.Value == "all" && len(report.Holders) > 0 {
+		lines = append(lines, holderLines(report.Holders)...)
+	}
 	return printColumns(out, lines)
+}
+
+// holderLines returns an empty line and a table.
+func holderLines(holders []kv.Holder) []string {
+	lines := []string{
+		"", "HOLDER\tANSWERS\tEVENTS\tCONNS\tSTREAMS\tWATCHES\tLEASES\tJOBS\tFILES\tBCRYPT\tWAIT",
+	}
+	for _, h := range holders {
+		row := []string{h.Name, notation.Size(h.AnswerBytes), notation.Size(h.EventBytes)}
+		for _, n := range []int64{
+			h.Connections, h.Streams, h.Watches, h.Leases, h.Jobs, h.Files, h.PasswordChecks,
+			h.Waiting,
+		} {
+			row = append(row, notation.Grouped(n))
+		}
+		lines = append(lines, strings.Join(row, "\t"))
+	}
+	return lines
 }
 
 // loadLines returns an empty line and a table. All have the same columns, so that tables align.

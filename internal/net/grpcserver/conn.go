@@ -231,6 +231,7 @@ func (c *conn) fail(err error) {
 		return
 	}
 	c.failure, c.noNewStreams = err, true
+	c.endBorrowLocked()
 	streams := c.removeStreamsLocked()
 	c.mu.Unlock()
 	_ = c.net.Close()

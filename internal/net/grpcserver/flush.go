@@ -65,7 +65,7 @@ func (c *conn) flushLocked() {
 		c.writeLocked()
 	}
 	o.flushing = false
-	if o.writeClosed {
+	if c.endBorrowLocked(); o.writeClosed {
 		o.buf = nil // the connection is closed for writing
 	}
 	if o.closeAfterFlush && !o.writeClosed && c.failure == nil {
@@ -106,6 +106,9 @@ func (c *conn) sendLocked(st *stream, message pieces) error {
 			return err
 		}
 		n := min(int64(message.left), int64(o.frameBytesMax), o.window, c.windowLocked(st))
+		if c.borrowLocked(message.left); !o.borrows {
+			n = min(n, int64(outBytesOwn-len(o.buf)))
+		}
 		o.data(st.id, &message, int(n))
 		o.window -= n
 		st.window -= n
@@ -131,7 +134,7 @@ func (c *conn) awaitWindowLocked(st *stream) error {
 	}
 	for c.streams[st.id] == st {
 		hasWindow := c.windowLocked(st) > 0
-		if hasWindow && o.hasRoom() {
+		if c.borrowLocked(1); hasWindow && o.hasRoom() {
 			leave()
 			return nil
 		}

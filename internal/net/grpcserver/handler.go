@@ -84,6 +84,7 @@ func (st *stream) send(encoded []byte) error {
 	c.mu.Lock()
 	c.sendHeaderLocked(st)
 	err := c.sendLocked(st, newPieces(encoded, nil))
+	st.stopStallTimerLocked()
 	c.flushSoonLocked()
 	if err != nil {
 		return status.FromContextError(err).Err()

@@ -16,6 +16,10 @@ const (
 	frameBytesMax = 64 << 10
 	// outBytesMax limits the output buffer. Senders block while it is full.
 	outBytesMax = 512 << 10
+	// Only borrowersMax connections at a time buffer over outBytesOwn, since their clients may
+	// have stopped reading.
+	outBytesOwn  = 16 << 10
+	borrowersMax = 32
 	// outBytesKept is the largest buffer that a connection keeps. When it needs more, it
 	// borrows a buffer of outBytesLarge from a shared pool.
 	outBytesKept  = 32 << 10
@@ -28,6 +32,8 @@ const (
 // out is the sending half of a connection. The connection's lock guards it.
 type out struct {
 	buf, spare []byte
+	// borrows is set while the connection counts in Server.borrowers.
+	borrows bool
 	// flushing is true while a goroutine writes to the socket, flushDue while one is about to.
 	flushing, flushDue bool
 	// closeAfterFlush is set once buf holds the last output. writeClosed is set once that
@@ -82,7 +88,31 @@ func (o *out) init(mu *sync.Mutex) {
 }
 
 // hasRoom reports whether the connection's window and buf have space for more data.
-func (o *out) hasRoom() bool { return o.window > 0 && len(o.buf) < outBytesMax }
+func (o *out) hasRoom() bool { return o.window > 0 && len(o.buf) < o.bytesMax() }
+
+func (o *out) bytesMax() int {
+	if o.borrows {
+		return outBytesMax
+	}
+	return outBytesOwn
+}
+
+// borrowLocked raises bytesMax for n more bytes, if they need it and the server allows it.
+func (c *conn) borrowLocked(n int) {
+	if o := &c.out; !o.borrows && len(o.buf)+n > outBytesOwn && c.failure == nil {
+		if o.borrows = c.server.borrowers.Add(1) <= borrowersMax; !o.borrows {
+			c.server.borrowers.Add(-1)
+		}
+	}
+}
+
+// endBorrowLocked undoes borrowLocked, once all is written or the connection has failed.
+func (c *conn) endBorrowLocked() {
+	if c.out.borrows {
+		c.out.borrows = false
+		c.server.borrowers.Add(-1)
+	}
+}
 
 // fitsHeaderList reports whether a header block is within the client's limit. mds is the
 // metadata encoded in it.

@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -27,6 +28,9 @@ type Options struct {
 	Keepalive  Keepalive
 	// Admitter, if not nil, may refuse calls.
 	Admitter Admitter
+	// HasStalled, if not nil, is asked every second while a client reads nothing of a stream. After
+	// true the stream is reset, which gRPC's clients report as Unavailable.
+	HasStalled func(ctx context.Context, unread time.Duration) bool
 	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// DialHTTP connects to the HTTP/1.1 server that answers one request of a client that is not a
@@ -63,6 +67,8 @@ type Server struct {
 	// running counts the listener, connection and handler goroutines.
 	running sync.WaitGroup
 	workers workers
+	// borrowers counts the connections that may use large output buffers.
+	borrowers atomic.Int32
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}

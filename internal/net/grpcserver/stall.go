@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"golang.org/x/net/http2"
 )
 
 const (
@@ -30,7 +32,7 @@ type stallTimer struct {
 
 // startStallTimerLocked is called when a stream has to wait before it sends. c.mu is held.
 func (st *stream) startStallTimerLocked() {
-	if st.method.unary != nil && st.stall == nil {
+	if st.stall == nil {
 		st.stall = &stallTimer{sent: st.conn.liveness.sent, writes: st.conn.liveness.writes.Load()}
 		st.stall.timer = time.AfterFunc(stallCheckEvery, st.checkStall)
 	}
@@ -44,7 +46,7 @@ func (st *stream) noteSentLocked(n int64) {
 	}
 }
 
-// stopStallTimerLocked is called when a call has ended. c.mu is held.
+// stopStallTimerLocked is called when a message is sent, or its call has ended. c.mu is held.
 func (st *stream) stopStallTimerLocked() {
 	if st.stall != nil {
 		st.stall.timer.Stop()
@@ -56,25 +58,51 @@ func (st *stream) stopStallTimerLocked() {
 // itself is blocked, it closes the connection, because the handler may be the goroutine
 // stuck in Write.
 func (st *stream) checkStall() {
-	stalled, blocked := st.isStalled()
+	checks, blocked := st.countStall()
+	hasStalled := st.conn.server.opts.HasStalled
 	switch {
+	case st.method.unary == nil:
+		if checks > 0 && hasStalled != nil &&
+			hasStalled(st, time.Duration(checks)*stallCheckEvery) {
+			st.endUnread(blocked)
+		}
+	case checks < stallChecksMax:
 	case blocked:
 		st.conn.fail(errNotRead)
-	case stalled:
+	default:
 		st.cancel(context.DeadlineExceeded)
 		st.wake()
 	}
 }
 
-// isStalled runs one check and reports whether stallChecksMax is reached. blocked means
+// endUnread ends a stream, which may be amid a message. Clients may repeat a refused stream by
+// themselves. That is safe for etcd's streams, but not for a relayed request.
+func (st *stream) endUnread(blocked bool) {
+	if blocked {
+		st.conn.fail(errNotRead)
+		return
+	}
+	code := http2.ErrCodeRefusedStream
+	if st.method == relayed {
+		code = http2.ErrCodeCancel
+	}
+	st.conn.mu.Lock()
+	st.abortLocked(code)
+	st.wakeLocked()
+	st.conn.mu.Unlock()
+	st.cancel(context.Canceled)
+	st.conn.flush()
+}
+
+// countStall runs one check, and returns the number of those without progress. blocked means
 // that the whole connection is stuck, in a write or on flow control.
-func (st *stream) isStalled() (stalled, blocked bool) {
+func (st *stream) countStall() (checks int, blocked bool) {
 	c := st.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := st.stall
 	if s == nil {
-		return false, false
+		return 0, false
 	}
 	othersSend := c.liveness.sent != s.sent
 	isQueued := othersSend && c.windowLocked(st) > 0
@@ -87,6 +115,5 @@ func (st *stream) isStalled() (stalled, blocked bool) {
 	}
 	s.sent, s.writes = c.liveness.sent, writes
 	s.timer.Reset(stallCheckEvery)
-	stalled = s.checks >= stallChecksMax
-	return stalled, stalled && (c.out.flushing || c.out.window <= 0) && !othersSend
+	return s.checks, (c.out.flushing || c.out.window <= 0) && !othersSend
 }

@@ -35,7 +35,7 @@ type stream struct {
 	// canSend is signalled when the window may have grown, or the stream was removed.
 	// It is nil until a goroutine waits for it.
 	canSend *sync.Cond
-	// stall is nil until the response of a unary call has to wait.
+	// stall is nil unless a message has to wait.
 	stall *stallTimer
 
 	// header and trailer are metadata set by the handler. Only its goroutine uses them.

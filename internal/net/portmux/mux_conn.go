@@ -23,6 +23,8 @@ type muxConn struct {
 	// onClose, if not nil, is called once when the connection is closed.
 	onClose func()
 	once    sync.Once
+	// writes counts the writes, and writing is the number of the one in progress.
+	writes, writing atomic.Uint64
 
 	// answering is set while the server handles a request.
 	answering atomic.Bool

@@ -19,9 +19,3 @@ func OnClose(conn net.Conn, f func()) bool {
 	}
 	return true
 }
-
-// IsDialed reports whether a connection comes from DialHTTP1.
-func IsDialed(conn net.Conn) bool {
-	_, ok := conn.(*pipeConn)
-	return ok
-}

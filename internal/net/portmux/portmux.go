@@ -54,6 +54,11 @@ type Mux struct {
 	// OnClientError, if not nil, gets the errors of clients: ErrPlain, ErrTLS, and
 	// HandshakeError. It must be set before Serve.
 	OnClientError func(client net.Addr, err error)
+	// MakeRoom, if not nil, gets each connection beyond the limit. It reports whether it has closed
+	// another one, whose place that takes. OnEvict gets the pending connections that are closed for
+	// new ones. Both must be set before Serve.
+	MakeRoom func(net.Conn) bool
+	OnEvict  func(net.Conn)
 
 	listeners []net.Listener
 	// http2 and http1 are the listeners of the two protocols.
@@ -61,9 +66,9 @@ type Mux struct {
 	// running counts the goroutines that wait for first bytes.
 	running  sync.WaitGroup
 	connsMax int
-	// undecidedMax limits the connections whose protocol is not known yet. refusingMax
-	// limits concurrent refusals; beyond it, connections are closed without an error
-	// message.
+	// undecidedMax limits the connections whose protocol is not known yet, beside those that
+	// connsMax has room for. refusingMax limits concurrent refusals; beyond it, connections are
+	// closed without an error message.
 	undecidedMax, refusingMax int
 
 	mu sync.Mutex
@@ -204,7 +209,7 @@ func (m *Mux) startDecision(conn net.Conn, tlsOptions *TLS) {
 		LimitUnsent(conn)
 		to, whole, err := m.decide(conn, tlsOptions)
 		m.reportClientError(conn, err)
-		switch m.finishDecision(element, err) {
+		switch m.finishDecision(element, whole, err) {
 		case acceptConn:
 			whole.onClose = m.connClosed
 			to.deliver(whole)
@@ -234,9 +239,12 @@ func (m *Mux) addUndecided(conn net.Conn) *list.Element {
 	if m.closed {
 		return nil
 	}
-	if m.undecided.Len() >= m.undecidedMax {
+	if m.undecided.Len() >= m.undecidedMax+max(m.connsMax-m.conns, 0) {
 		oldest := m.undecided.Remove(m.undecided.Front()).(net.Conn)
 		_ = oldest.Close() // which ends its goroutine
+		if m.OnEvict != nil {
+			m.OnEvict(oldest)
+		}
 	}
 	return m.undecided.PushBack(conn)
 }
@@ -252,14 +260,14 @@ const (
 
 // finishDecision removes a connection from the undecided ones. err is the error of
 // decide.
-func (m *Mux) finishDecision(element *list.Element, err error) outcome {
+func (m *Mux) finishDecision(element *list.Element, conn net.Conn, err error) outcome {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.undecided.Remove(element) // does nothing if addUndecided has removed it
 	switch {
 	case err != nil && !isWrongProtocol(err) || m.closed:
 		return closeConn
-	case err == nil && m.conns < m.connsMax:
+	case err == nil && (m.conns < m.connsMax || m.MakeRoom != nil && m.MakeRoom(conn)):
 		m.conns++
 		return acceptConn
 	case m.refusing < m.refusingMax:

@@ -187,7 +187,7 @@ func TestSilentBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		var silent []net.Conn
-		for range s.mux.undecidedMax + 2 {
+		for range s.mux.undecidedMax + s.mux.connsMax + 2 {
 			silent = append(silent, s.dial())
 			synctest.Wait()
 		}
@@ -197,7 +197,7 @@ func TestSilentBound(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if n := s.mux.undecided.Len(); n != s.mux.undecidedMax {
+		if n := s.mux.undecided.Len(); n != s.mux.undecidedMax+s.mux.connsMax {
 			t.Errorf("%d are silent", n)
 		}
 		begin := time.Now()

@@ -74,7 +74,7 @@ func TestMerge(t *testing.T) {
 		}, "there is no backup in s3://b/: no keys", "", true},
 		"a disk is full": {func(a []overview.Answer) {
 			a[1].Status.Alarms = []kv.Alarm{{Node: 2, Kind: kv.AlarmNoSpace}}
-		}, "n2 had no space left, so the cluster refuses puts: make room", "", false},
+		}, "n2 had no space left, so its shards refuse puts: make room", "", false},
 		"a node leaves": {func(a []overview.Answer) {
 			a[0].Status.Nodes[2].Leaving = true
 			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{

@@ -206,7 +206,7 @@ func (t *View) diagnoseAlarms() {
 			} else if t.HasPlaces() && t.CopiesOn(a.Node) == "" {
 				remedy = "it has no copies any more, so run"
 			}
-			t.report("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
+			t.report("%s had no space left, so its shards refuse puts: %s miruvor alarm disarm "+
 				"(alarm no_space)", name, remedy)
 		case kv.AlarmCorrupt:
 			t.report("%s has damaged data, or had: run miruvor compare, and if that finds "+

@@ -1,0 +1,164 @@
+package admission
+
+import (
+	"context"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// An answer that needs up to shortMemory is not recorded: ports bound the number of these.
+	shortMemory       = 16 << 10
+	listMemoryAtFirst = 64 << 10
+	// pairMemory is what a key needs beside its bytes.
+	pairMemory = 128
+)
+
+// Range reads once there is memory for the answer. The caller releases the hold, which may be nil,
+// when that is sent. read may be called twice.
+func (l *Ledger) Range(
+	ctx context.Context, req *kv.RangeRequest, read func() (kv.RangeResponse, error),
+) (resp kv.RangeResponse, h *Hold, err error) {
+	kind := KindOf(req)
+	if h, err = l.reserve(ctx, expected(ctx, kind)); err != nil {
+		return resp, nil, err
+	}
+	return answer(ctx, l, h, kind, read, func(r kv.RangeResponse) int64 { return memoryOf(r.KVs) })
+}
+
+// Txn is Range for a transaction. One that may write runs only once. If its answer is much longer
+// than expected, and the node has twice its bound already, the error is kv.ErrUncertain.
+func (l *Ledger) Txn(
+	ctx context.Context, req *kv.TxnRequest, run func() (kv.TxnResponse, error),
+) (resp kv.TxnResponse, h *Hold, err error) {
+	reads, writes := false, false
+	for op := range req.Ops() {
+		writes = writes || op.Put != nil || op.Delete != nil
+		reads = reads || op.Range != nil || op.Put != nil && op.Put.PrevKV ||
+			op.Delete != nil && op.Delete.PrevKV
+	}
+	if reads {
+		if h, err = l.reserve(ctx, expected(ctx, Write)); err != nil {
+			return resp, nil, err
+		}
+	}
+	if !writes {
+		return answer(ctx, l, h, Write, run, txnMemory)
+	}
+	if resp, err = run(); err != nil || !reads {
+		h.Release()
+		return resp, nil, err
+	}
+	need := txnMemory(resp)
+	if h, fits := l.adjust(ctx, h, Write, need); fits || h.overdraw(need) {
+		return resp, h, nil
+	}
+	h.Release()
+	return kv.TxnResponse{}, nil, errors.Join(kv.ErrUncertain, l.Open(ctx, Answers).refuse())
+}
+
+// answer reads with the memory of h. If the answer needs more and that is not free, it drops the
+// answer, waits for as much, and reads again.
+func answer[T any](
+	ctx context.Context, l *Ledger, h *Hold, kind Kind, read func() (T, error),
+	memory func(T) int64,
+) (none T, _ *Hold, _ error) {
+	for isLast := false; ; isLast = true {
+		resp, err := read()
+		if err != nil {
+			h.Release()
+			return resp, nil, err
+		}
+		need, fits := memory(resp), false
+		if h, fits = l.adjust(ctx, h, kind, need); fits {
+			return resp, h, nil
+		} else if isLast {
+			h.Set(need)
+			return resp, h, nil
+		}
+		h.Release()
+		if h, err = l.reserve(ctx, need); err != nil {
+			return none, nil, err
+		}
+	}
+}
+
+// reserve waits for the memory of an answer. It returns no hold for a short one.
+func (l *Ledger) reserve(ctx context.Context, need int64) (*Hold, error) {
+	if need <= shortMemory {
+		return nil, nil
+	}
+	h := l.Open(ctx, Answers)
+	if h.Try(need) {
+		return h, nil
+	}
+	if l.cfg.Waited != nil {
+		defer l.cfg.Waited(ctx, l.cfg.Now())
+	}
+	wait := waitBudget(ctx, ListWaitTimeouts*l.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	return l.Await(ctx, Answers, min(need, l.Size(Answers)/2))
+}
+
+// expected returns the memory for a connection's next answer.
+func expected(ctx context.Context, kind Kind) int64 {
+	if c := ConnOf(ctx); c != nil {
+		return c.answers[kind].Load()
+	}
+	return 0
+}
+
+// adjust sets a hold, which may be nil, to what its answer needs, if that fits.
+func (l *Ledger) adjust(ctx context.Context, h *Hold, kind Kind, need int64) (_ *Hold, fits bool) {
+	if h == nil && need <= shortMemory {
+		return nil, true
+	}
+	if h == nil {
+		h = l.Open(ctx, Answers)
+	}
+	if c := h.conn; c != nil { // of two concurrent updates, one may be lost
+		c.answers[kind].Store(max(need, c.answers[kind].Load()/4))
+	}
+	if need > h.amount { // which only this goroutine changes now
+		return h, h.Try(need - h.amount)
+	}
+	h.Set(need)
+	return h, true
+}
+
+// overdraw sets the amount, unless the node has twice its bound.
+func (h *Hold) overdraw(amount int64) bool {
+	h.account.ledger.mu.Lock()
+	defer h.account.ledger.mu.Unlock()
+	fits := h.book.total < 2*h.book.size
+	if fits {
+		h.book.add(h, amount-h.amount)
+	}
+	return fits
+}
+
+// memoryOf counts keys and values twice, since they are also encoded.
+func memoryOf(pairs []kv.KeyValue) (bytes int64) {
+	for i := range pairs {
+		bytes += pairMemory + 2*int64(len(pairs[i].Key)+len(pairs[i].Value))
+	}
+	return bytes
+}
+
+func txnMemory(resp kv.TxnResponse) (bytes int64) {
+	for _, r := range resp.Results {
+		switch {
+		case r.Range != nil:
+			bytes += memoryOf(r.Range.KVs)
+		case r.Delete != nil:
+			bytes += memoryOf(r.Delete.Prev)
+		case r.Put != nil && r.Put.Prev != nil:
+			bytes += memoryOf([]kv.KeyValue{*r.Put.Prev})
+		case r.Txn != nil:
+			bytes += txnMemory(*r.Txn)
+		}
+	}
+	return bytes
+}

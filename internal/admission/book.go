@@ -1,0 +1,137 @@
+package admission
+
+import "cmp"
+
+// book is the ledger's record of one resource. It does not lock, wait or read a clock.
+type book struct {
+	rule
+	resource Resource
+	total    int64
+	held     map[*Account]int64
+	// lines has the accounts that wait.
+	lines map[*Account]*line
+	// served counts the times that a line was begun or served.
+	served uint64
+}
+
+// line has the waiters of an account.
+type line struct {
+	rotation[*waiter]
+	// servedAt orders the lines of accounts that hold the same.
+	servedAt uint64
+}
+
+// waiter waits until n more can be added to a hold.
+type waiter struct {
+	hold    *Hold
+	n       int64
+	place   place
+	granted chan struct{}
+}
+
+// A hold of up to this part of the memory is small. It passes those that wait, and has twice the
+// factor, so that a caller's large answers and events don't hold up its small ones.
+const smallDivisor = 1024
+
+// try adds n to a hold if that fits, and nobody waits who goes first.
+func (b *book) try(h *Hold, n int64) bool {
+	a, factor := h.account, b.factor
+	if b.resource.isMemory() && h.amount+n <= b.size/smallDivisor {
+		factor *= 2
+	} else if first := b.next(); first != nil && b.held[first.hold.account] <= b.held[a] {
+		return false
+	}
+	if !b.fits(a, n, factor) {
+		return false
+	}
+	b.add(h, n)
+	return true
+}
+
+func (b *book) fits(a *Account, n, factor int64) bool {
+	held, free := b.held[a], b.size-b.total-n
+	return free >= 0 && held+n <= b.limit(a) && (factor == 0 || held <= factor*free)
+}
+
+// limit returns the most that an account may hold, however much is free.
+func (b *book) limit(a *Account) int64 {
+	if a.isTenant && b.tenantMax > 0 {
+		return b.tenantMax
+	}
+	return cmp.Or(b.resource.limitIn(a.share.Load()), b.callerMax, Unlimited)
+}
+
+// add adds n, which may be negative.
+func (b *book) add(h *Hold, n int64) {
+	h.amount += n
+	b.total += n
+	if b.held[h.account] += n; b.held[h.account] == 0 {
+		delete(b.held, h.account)
+	}
+	if h.conn != nil {
+		h.conn.held[b.resource] += n
+	}
+}
+
+// next returns the first waiter of the account that holds least, or nil.
+func (b *book) next() (first *waiter) {
+	var least int64
+	var oldest uint64
+	for a, waiting := range b.lines {
+		held := b.held[a]
+		isBefore := first == nil || held < least || held == least && waiting.servedAt < oldest
+		if isBefore && held < b.limit(a) {
+			first, least, oldest = waiting.first(), held, waiting.servedAt
+		}
+	}
+	return first
+}
+
+// grant serves waiters while the next one fits.
+func (b *book) grant() {
+	for w := b.next(); w != nil && b.fits(w.hold.account, w.n, b.factor); w = b.next() {
+		waiting := b.lines[w.hold.account]
+		b.served++
+		waiting.servedAt = b.served
+		waiting.rotate()
+		b.remove(w)
+		b.add(w.hold, w.n)
+		close(w.granted)
+	}
+}
+
+func (b *book) enqueue(h *Hold, key any, n int64) *waiter {
+	if b.lines[h.account] == nil {
+		b.served++
+		b.lines[h.account] = &line{servedAt: b.served}
+	}
+	w := &waiter{hold: h, n: n, granted: make(chan struct{})}
+	w.place = b.lines[h.account].push(key, w)
+	return w
+}
+
+// cancel removes a waiter, and reports false if that was served already.
+func (b *book) cancel(w *waiter) bool {
+	select {
+	case <-w.granted:
+		return false
+	default:
+	}
+	b.remove(w)
+	b.grant() // the next may need less
+	return true
+}
+
+func (b *book) remove(w *waiter) {
+	waiting := b.lines[w.hold.account]
+	if waiting.remove(w.place); waiting.len == 0 {
+		delete(b.lines, w.hold.account)
+	}
+}
+
+// isShortDueTo reports whether the resource is short, and an account is among its large holders:
+// it has at least half of the mean.
+func (b *book) isShortDueTo(a *Account) bool {
+	isShort := len(b.lines) > 0 || b.total > b.size
+	return isShort && 2*b.held[a]*int64(len(b.held)) >= b.total
+}

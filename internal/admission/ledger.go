@@ -1,0 +1,221 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Config has the settings of a Ledger. The zero Config is usable.
+type Config struct {
+	// RequestTimeout bounds the waits of requests; 0 is 5 s.
+	RequestTimeout time.Duration
+	// Now must be safe for concurrent use; nil is time.Now.
+	Now func() time.Time
+	// Log gets the refusals.
+	Log *slog.Logger
+	// Waited, unless nil, is called when a request has waited for the memory of its answer.
+	Waited func(ctx context.Context, since time.Time)
+}
+
+// Ledger records what each caller holds of a node, and decides who gets more (decision 63). It is
+// safe for concurrent use. Its methods find the caller in a context.
+type Ledger struct {
+	cfg      Config
+	began    time.Time
+	queue    fairQueue
+	activity activity
+	metrics  shareMetrics
+	// own is the account of the calls that have none.
+	own *Account
+
+	mu    sync.Mutex
+	books [resources]book
+	// users has the accounts of users and tenants, guests those of connections without a user.
+	users, guests map[string]*Account
+	conns         map[ConnID]*Conn
+	lastConn      ConnID
+}
+
+// NewLedger returns an empty ledger.
+func NewLedger(cfg Config) *Ledger {
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 5*time.Second)
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	l := &Ledger{
+		cfg: cfg, began: cfg.Now(), guests: map[string]*Account{}, conns: map[ConnID]*Conn{},
+		queue: fairQueue{now: cfg.Now, window: costWindow{size: windowDefault}},
+	}
+	l.activity.names = make(chan string, 2)
+	l.metrics.init()
+	l.own = l.newAccount("this node")
+	for r := range resources {
+		l.books[r] = book{
+			rule: rules[r], resource: r, held: map[*Account]int64{}, lines: map[*Account]*line{},
+		}
+	}
+	return l
+}
+
+func (l *Ledger) age() time.Duration { return l.cfg.Now().Sub(l.began) }
+
+// Size returns the node's bound for a resource.
+func (l *Ledger) Size(r Resource) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.books[r].size
+}
+
+// SetSize sets that bound, before the resource is used.
+func (l *Ledger) SetSize(r Resource, size int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.books[r].size = size
+}
+
+// Hold is an amount of a resource that a caller has.
+type Hold struct {
+	book    *book
+	account *Account
+	// conn is nil for a hold that belongs to no connection.
+	conn *Conn
+	// amount is guarded by the ledger's lock.
+	amount int64
+}
+
+// Open returns an empty hold of the caller.
+func (l *Ledger) Open(ctx context.Context, r Resource) *Hold {
+	h := &Hold{book: &l.books[r], account: cmp.Or(AccountOf(ctx), l.own)}
+	if r != Leases { // which outlive their connection
+		h.conn = ConnOf(ctx)
+	}
+	return h
+}
+
+// Take returns a hold of n, or kv.ErrTooManyRequests. It does not wait.
+func (l *Ledger) Take(ctx context.Context, r Resource, n int64) (*Hold, error) {
+	h := l.Open(ctx, r)
+	if err := h.Take(n); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// Await is Take, but waits until ctx ends. A caller's connections take turns.
+func (l *Ledger) Await(ctx context.Context, r Resource, n int64) (*Hold, error) {
+	h := l.Open(ctx, r)
+	if err := h.Await(ctx, h.conn, n); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// Try adds n if the caller may have it now, and reports whether it did.
+func (h *Hold) Try(n int64) bool {
+	h.account.ledger.mu.Lock()
+	defer h.account.ledger.mu.Unlock()
+	return h.book.try(h, n)
+}
+
+// Take is Try, but counts a refusal, and returns kv.ErrTooManyRequests.
+func (h *Hold) Take(n int64) error {
+	if h.Try(n) {
+		return nil
+	}
+	return h.refuse()
+}
+
+// Await is Take, but waits until ctx ends. The caller's waiters take turns by their key.
+func (h *Hold) Await(ctx context.Context, key any, n int64) error {
+	l := h.account.ledger
+	l.mu.Lock()
+	if h.book.try(h, n) {
+		l.mu.Unlock()
+		return nil
+	}
+	w := h.book.enqueue(h, key, n)
+	l.mu.Unlock()
+	defer h.account.noteWait(h.book.name, l.cfg.Now())
+	select {
+	case <-w.granted:
+		return nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	gaveUp := h.book.cancel(w)
+	l.mu.Unlock()
+	if gaveUp {
+		return h.refuse()
+	}
+	return nil
+}
+
+// Set sets the amount, regardless of any bound. h may be nil.
+func (h *Hold) Set(amount int64) {
+	if h == nil {
+		return
+	}
+	h.account.ledger.mu.Lock()
+	defer h.account.ledger.mu.Unlock()
+	h.book.add(h, amount-h.amount)
+	h.book.grant()
+}
+
+// Release gives all back. It can be repeated, and h may be nil.
+func (h *Hold) Release() { h.Set(0) }
+
+// ReleaseAfter calls Release when ctx ends. h may be nil.
+func (h *Hold) ReleaseAfter(ctx context.Context) {
+	if h != nil {
+		context.AfterFunc(ctx, h.Release)
+	}
+}
+
+func (h *Hold) refuse() error {
+	a, b := h.account, h.book
+	a.ledger.mu.Lock()
+	held, total, size, limit := b.held[a], b.total, b.size, b.limit(a)
+	a.ledger.mu.Unlock()
+	if held >= limit {
+		return a.refuse(b.name, "is limited to %d %s", limit, b.name)
+	}
+	return a.refuse(b.name, "has %d of this node's %d %s, and others have %d",
+		held, size, b.name, total-held)
+}
+
+// Holders lists what each caller holds, in no order.
+func (l *Ledger) Holders() []kv.Holder {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	seen, all := map[*Account]bool{}, []kv.Holder(nil)
+	for r := range l.books {
+		for a := range l.books[r].held {
+			if !seen[a] {
+				seen[a], all = true, append(all, l.holder(a))
+			}
+		}
+	}
+	return all
+}
+
+func (l *Ledger) holder(a *Account) kv.Holder {
+	held := func(r Resource) int64 { return l.books[r].held[a] }
+	h := kv.Holder{
+		Name: a.name, AnswerBytes: held(Answers) + held(LongAnswers), EventBytes: held(Events),
+		Connections: held(Connections) + held(guestConnections), Streams: held(Streams),
+		Watches: held(Watches), Leases: held(Leases), PasswordChecks: held(PasswordChecks),
+		Jobs: held(Jobs), Files: held(Files),
+	}
+	for r := range l.books {
+		if waiting := l.books[r].lines[a]; waiting != nil {
+			h.Waiting += int64(waiting.len)
+		}
+	}
+	return h
+}

@@ -1,0 +1,160 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// fakeSocket is a Socket whose write the test sets.
+type fakeSocket struct {
+	write   uint64
+	aborted bool
+}
+
+func (s *fakeSocket) Writing() uint64 { return s.write }
+func (s *fakeSocket) Abort()          { s.aborted = true }
+
+// dial returns the context of a new connection.
+func dial(t *testing.T, l *Ledger, address string) (context.Context, *fakeSocket) {
+	socket := new(fakeSocket)
+	return WithConn(t.Context(), l.Connect(Client{Address: address, Socket: socket})), socket
+}
+
+func sized(r Resource, size int64) *Ledger {
+	l := NewLedger(Config{})
+	l.SetSize(r, size)
+	return l
+}
+
+func TestEachCallerLeavesRoom(t *testing.T) {
+	var log strings.Builder
+	l := NewLedger(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	l.SetSize(Streams, 160)
+	var got []int64
+	for _, address := range []string{"a:1", "a:2", "b:1", "c:1"} {
+		ctx, _ := dial(t, l, address)
+		h := l.Open(ctx, Streams)
+		for h.Take(1) == nil {
+		}
+		got = append(got, h.amount)
+	}
+	if !slices.Equal(got, []int64{120, 0, 30, 7}) {
+		t.Errorf("they take %v", got)
+	}
+	if text := log.String(); !strings.HasSuffix(text, `limit=streams caller="address a"`+"\n") ||
+		strings.Count(text, "\n") != 1 {
+		t.Errorf("the log has %s", text)
+	}
+}
+
+// Callers take turns, and within each its connections.
+func TestWaitersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, order := sized(PasswordChecks, 1), make(chan string, 6)
+		first, _ := l.Take(t.Context(), PasswordChecks, 1)
+		conns := map[string]context.Context{}
+		for _, address := range []string{"a:1", "a:1", "a:1", "a:2", "b:1", "b:1"} {
+			if conns[address] == nil {
+				conns[address], _ = dial(t, l, address)
+			}
+			ctx := conns[address]
+			go func() {
+				h, _ := l.Await(ctx, PasswordChecks, 1)
+				order <- address
+				h.Release()
+			}()
+			synctest.Wait()
+		}
+		first.Release()
+		for i, want := range []string{"a:1", "b:1", "a:2", "b:1", "a:1", "a:1"} {
+			if got := <-order; got != want {
+				t.Errorf("number %d is %s, not %s", i, got, want)
+			}
+		}
+	})
+}
+
+func TestLargestHolderWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := sized(Events, 100<<20)
+		loud, _ := dial(t, l, "a:1")
+		quiet, _ := dial(t, l, "b:1")
+		l.Open(loud, Events).Set(75 << 20)
+		refused := make(chan error)
+		go func() {
+			ctx, cancel := context.WithTimeout(loud, time.Second)
+			defer cancel()
+			_, err := l.Await(ctx, Events, 1<<20)
+			refused <- err
+		}()
+		synctest.Wait()
+		if !l.Open(quiet, Events).Try(10<<20) || !l.Open(loud, Events).Try(10<<10) {
+			t.Error("another caller waits too, or a small hold")
+		}
+		if !l.HasStalled(loud, stalledMaxIfShort) || l.HasStalled(quiet, stalledMaxIfShort) {
+			t.Error("only the largest holder should lose its stream early")
+		}
+		if err := <-refused; !errors.Is(err, kv.ErrTooManyRequests) {
+			t.Errorf("after its deadline: %v", err)
+		}
+		if l.HasStalled(loud, stalledMaxIfShort) || !l.HasStalled(quiet, stalledMax) {
+			t.Error("while nobody waits, all should have stalledMax")
+		}
+	})
+}
+
+// An answer that is longer than expected is dropped while it waits. The next is not read before.
+func TestAnswerWaitsForItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := sized(Answers, 10<<20)
+		ctx, _ := dial(t, l, "a:1")
+		for _, want := range []int{2, 1} {
+			others, _ := l.Take(t.Context(), Answers, 9<<20)
+			time.AfterFunc(time.Second, others.Release)
+			reads, began := 0, time.Now()
+			_, h, err := l.Range(ctx, &kv.RangeRequest{}, func() (kv.RangeResponse, error) {
+				reads++
+				return kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, 1<<20)}}}, nil
+			})
+			held := l.Holders()[0].AnswerBytes
+			if err != nil || reads != want || time.Since(began) != time.Second || held>>20 != 2 {
+				t.Errorf("%v after %d reads and %v, with %d", err, reads, time.Since(began), held)
+			}
+			h.Release()
+		}
+	})
+}
+
+func TestWriteRunsOnce(t *testing.T) {
+	for held, want := range map[int64]error{1 << 20: nil, 2 << 20: kv.ErrUncertain} {
+		l, runs := sized(Answers, 1<<20), 0
+		l.Open(t.Context(), Answers).Set(held)
+		req := kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{PrevKV: true}}}}
+		_, _, err := l.Txn(t.Context(), &req, func() (kv.TxnResponse, error) {
+			runs++
+			put := kv.PutResponse{Prev: &kv.KeyValue{Value: make([]byte, 100<<10)}}
+			return kv.TxnResponse{Results: []kv.Result{{Put: &put}}}, nil
+		})
+		if runs != 1 || !errors.Is(err, want) {
+			t.Errorf("beside %d bytes: %v after %d runs", held, err, runs)
+		}
+	}
+}
+
+func TestWhichRangesWait(t *testing.T) {
+	list, stream, all := ForList(t.Context()), ForStream(t.Context()), &kv.RangeRequest{}
+	if !Waits(list, all) || !Waits(stream, all) || !Waits(kv.WithContinuation(stream), all) {
+		t.Error("a list, or a part of a stream, does not wait")
+	}
+	if Waits(kv.WithContinuation(list), all) || Waits(list, &kv.RangeRequest{Limit: 1}) {
+		t.Error("the rest of a list waits, or a short range")
+	}
+}

@@ -1,0 +1,82 @@
+package admission
+
+import (
+	"math"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Resource is something of a node that callers hold.
+type Resource uint8
+
+// The resources. The first three are bytes of memory.
+const (
+	// Answers are those of up to one page, LongAnswers those of several.
+	Answers Resource = iota
+	LongAnswers
+	Events
+	// Streams are the calls that no Port limits.
+	Streams
+	Watches
+	// Connections belong to users. Guests' can be closed to make room, so they count apart.
+	Connections
+	guestConnections
+	// Relays are the HTTP/2 requests that are not gRPC. Each is a connection too.
+	Relays
+	Leases
+	// Renewals are those of leases that take long.
+	Renewals
+	PasswordChecks
+	// Jobs are du, history, undo and backups.
+	Jobs
+	// Snapshots are being written. Each has a temporary file until it is sent.
+	Snapshots
+	Files
+	resources
+)
+
+// Unlimited is the size of a resource without a bound.
+const Unlimited = math.MaxInt64 / 16
+
+// rule says how a resource is divided.
+type rule struct {
+	// name is the label of its metrics.
+	name string
+	// size is the node's bound, unless SetSize sets another.
+	size int64
+	// A caller gets more while it holds at most factor times what stays free. With 3, the first
+	// gets three quarters, the next three quarters of the rest. With 0, one may take all.
+	factor int64
+	// callerMax bounds each caller, and tenantMax each tenant, unless they are 0.
+	callerMax, tenantMax int64
+}
+
+var rules = [resources]rule{
+	Answers:          {name: "answer_bytes", size: 512 << 20, factor: 3},
+	LongAnswers:      {name: "long_answer_bytes", size: Unlimited, factor: 1},
+	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
+	Streams:          {name: "streams", size: 44_000, factor: 3},
+	Watches:          {name: "watches", size: Unlimited, factor: 3},
+	Connections:      {name: "connections", size: Unlimited, factor: 3},
+	guestConnections: {name: "guest_connections", size: Unlimited},
+	Relays:           {name: "http2_requests", size: Unlimited, factor: 3},
+	Leases:           {name: "leases", size: 1_400_000, factor: 3},
+	Renewals:         {name: "renewals", size: 22_000, factor: 3},
+	PasswordChecks:   {name: "password_checks", size: 2},
+	Jobs:             {name: "jobs", size: 20, callerMax: 16, tenantMax: 4},
+	Snapshots:        {name: "snapshots", size: 3, callerMax: 1},
+	Files:            {name: "temporary_files", size: 16, callerMax: 4},
+}
+
+func (r Resource) isMemory() bool { return r <= Events }
+
+// limitIn returns the limit that a share sets, 0 for none.
+func (r Resource) limitIn(s *kv.Share) int64 {
+	switch r {
+	case Watches:
+		return s.Watches
+	case Connections:
+		return s.Connections
+	}
+	return 0
+}

@@ -1,0 +1,94 @@
+package admission
+
+import (
+	"context"
+	"time"
+)
+
+// Unread has the memory for the events of a watch stream, from before they are queued until they
+// are sent. It is not safe for concurrent use.
+type Unread struct {
+	hold *Hold
+	// queued are the bytes in the stream's queue, sending those that its API may still have. held
+	// is the amount of hold.
+	queued, sending, held int64
+	// granted is the memory that the stream has waited for, until its next response.
+	granted *Hold
+}
+
+const (
+	// Up to shortEventBytes of a stream are not recorded: the number of streams bounds these.
+	shortEventBytes = 4 << 10
+	// SendBufferBytes is the most that an API keeps of the responses before the last one.
+	SendBufferBytes = 32 << 10
+	// grantedFor is how long memory stays reserved for a response. Its watch may have ended.
+	grantedFor = 5 * time.Second
+)
+
+// NewUnread returns the Unread of a caller's stream.
+func (l *Ledger) NewUnread(ctx context.Context) Unread { return Unread{hold: l.Open(ctx, Events)} }
+
+// Reserve reports whether a response may be queued. If not, the stream calls Await, and Grant.
+func (u *Unread) Reserve(bytes int) bool {
+	need := u.queued + u.sending + int64(bytes)
+	if u.granted == nil && need > shortEventBytes {
+		if !u.hold.Try(need - u.held) {
+			return false
+		}
+		u.held = need
+	}
+	u.queued += int64(bytes)
+	u.settle()
+	u.granted.Release()
+	u.granted = nil
+	return true
+}
+
+// Await waits for the memory of a response, or until ctx ends. It may run beside other methods.
+func (u *Unread) Await(ctx context.Context, bytes int) (*Hold, error) {
+	l := u.hold.account.ledger
+	h := &Hold{book: u.hold.book, account: u.hold.account, conn: u.hold.conn}
+	if err := h.Await(ctx, h.conn, min(int64(bytes), l.Size(Events)/2)); err != nil {
+		return nil, err
+	}
+	time.AfterFunc(grantedFor, h.Release)
+	return h, nil
+}
+
+// Grant takes the result of Await. The next Reserve succeeds, even for a longer response.
+func (u *Unread) Grant(h *Hold) { u.granted = h }
+
+// Dropped notes that a response has left the queue, and is not sent.
+func (u *Unread) Dropped(bytes int) {
+	u.queued -= int64(bytes)
+	u.settle()
+}
+
+// Sending notes that the API has taken a response from the queue.
+func (u *Unread) Sending(bytes int) {
+	u.sending = min(u.sending, SendBufferBytes) + int64(bytes)
+	u.Dropped(bytes)
+}
+
+// Sent notes that the API has sent all that it has taken.
+func (u *Unread) Sent() {
+	u.sending = 0
+	u.settle()
+}
+
+// Close releases all. No other call may follow.
+func (u *Unread) Close() {
+	u.hold.Release()
+	u.granted.Release()
+}
+
+func (u *Unread) settle() {
+	need := u.queued + u.sending
+	if need <= shortEventBytes {
+		need = 0
+	}
+	if need != u.held {
+		u.held = need
+		u.hold.Set(need)
+	}
+}

@@ -1,0 +1,28 @@
+package auth
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/miruvor/miruvor/internal/admission"
+)
+
+// A repeated wrong password needs no bcrypt slot, and says nothing about another hash.
+func TestPasswordIsCheckedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ledger := admission.NewLedger(admission.Config{})
+		p := newPasswords(BcryptCostMin, ledger)
+		hash, _ := hashPassword("new", BcryptCostMin)
+		changed, _ := hashPassword("old", BcryptCostMin)
+		for range 2 {
+			right := p.check(t.Context(), "ann", hash, "new")
+			wrong := p.check(t.Context(), "ann", hash, "old")
+			right = errors.Join(right, p.check(t.Context(), "ann", changed, "old"))
+			if right != nil || !errors.Is(wrong, ErrSignIn) {
+				t.Errorf("the right ones: %v; the wrong one: %v", right, wrong)
+			}
+			ledger.SetSize(admission.PasswordChecks, 0)
+		}
+	})
+}

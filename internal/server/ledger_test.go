@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// A stream that is not read takes its caller's memory, and loses it to one that is. That one misses
+// nothing, and nothing stays in the ledger.
+func TestUnreadStreamEndsForAnother(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{})
+	l.ledger.SetSize(admission.Events, 1<<20)
+	ctx, _ := l.dial("ann")
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn, err := grpc.NewClient(l.address, grpc.WithStaticStreamWindowSize(64<<10),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	l.must(err)
+	defer conn.Close()
+	put := &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 700<<10)}
+	for range 3 {
+		_, err := pb.NewKVClient(conn).Put(ctx, put)
+		l.must(err)
+	}
+	watch := func() pb.Watch_WatchClient {
+		stream, err := pb.NewWatchClient(conn).Watch(ctx)
+		l.must(err)
+		l.must(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+			CreateRequest: &pb.WatchCreateRequest{Key: put.Key, StartRevision: 1},
+		}}))
+		_, err = stream.Recv()
+		l.must(err)
+		return stream
+	}
+	unread := watch()
+	l.await(func() bool { return l.held().EventBytes > 0 })
+	for read, next := watch(), int64(1); next <= 3; {
+		resp, err := read.Recv()
+		l.must(err)
+		for _, e := range resp.Events {
+			if next++; e.Kv.Version != next-1 {
+				t.Fatalf("event %d has the version %d", next-1, e.Kv.Version)
+			}
+		}
+	}
+	if _, err := unread.Recv(); status.Code(err) != codes.Unavailable {
+		t.Errorf("the unread stream ends with %v", err)
+	}
+	cancel()
+	l.await(func() bool { return l.held() == kv.Holder{Connections: 1} })
+}
+
+func (l limitedUser) held() (sum kv.Holder) {
+	for _, h := range l.ledger.Holders() {
+		sum.Add(h)
+	}
+	return sum
+}
+
+func TestSignInCountsItsConnection(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{Connections: 1})
+	for _, want := range []codes.Code{codes.OK, codes.ResourceExhausted} {
+		_, conn := l.dial("")
+		req := &pb.AuthenticateRequest{Name: "ann", Password: "p"}
+		_, err := pb.NewAuthClient(conn).Authenticate(t.Context(), req)
+		if status.Code(err) != want {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
