@@ -75,7 +75,7 @@ func (f *flooder) floods() map[string]flood {
 
 // runFlood prints a line when the flood begins, and its rates when it has ended.
 func runFlood(ctx context.Context, o *options) error {
-	client, err := connect(o.floodAt, loudUser)
+	client, err := connect(o.floodAt, o.user(loudUser))
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,10 @@ func runFlood(ctx context.Context, o *options) error {
 		return err
 	}
 	defer streams.Close()
-	signedIn, err := client.Authenticate(ctx, loudUser, loudUser)
+	signedIn := &clientv3.AuthenticateResponse{}
+	if o.neighbors != guests {
+		signedIn, err = client.Authenticate(ctx, loudUser, loudUser)
+	}
 	if err = errors.Join(err, standBack()); err != nil {
 		return err
 	}

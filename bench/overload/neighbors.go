@@ -24,8 +24,22 @@ const (
 
 const quietPerSecond = 100
 
+// guests is the -neighbors without authentication. Both callers then have the same address.
+const guests = "guests"
+
+// user returns a name to sign in with, or none.
+func (o *options) user(name string) string {
+	if o.neighbors == guests {
+		return ""
+	}
+	return name
+}
+
 // addNeighbors enables authentication, with two users or tenants.
 func (r *rig) addNeighbors(ctx context.Context) error {
+	if r.opts.neighbors == guests {
+		return nil
+	}
 	commands := []string{"user add root:root --role root"}
 	for _, name := range []string{quietUser, loudUser} {
 		commands = append(commands, "role add "+name,
@@ -51,7 +65,8 @@ func (r *rig) runNeighbors(ctx context.Context) (err error) {
 	if err := r.addNeighbors(ctx); err != nil {
 		return err
 	}
-	if r.keeper, err = newKeeper(r.cluster.Endpoints, quietUser, r.opts.leases); err != nil {
+	r.keeper, err = newKeeper(r.cluster.Endpoints, r.opts.user(quietUser), r.opts.leases)
+	if err != nil {
 		return err
 	}
 	fmt.Println("| flood | served/s | refused/s | quiet p50 | p99, same node | p99, other nodes " +
@@ -72,7 +87,7 @@ func (r *rig) beside(ctx context.Context, name string) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, self, "-floods", name, "-flood-at", r.cluster.Endpoints[0],
-		"-length", r.opts.length.String())
+		"-length", r.opts.length.String(), "-neighbors", r.opts.neighbors)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

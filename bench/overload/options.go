@@ -50,7 +50,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.leases, "leases", 60, "`leases` that are kept alive")
 	f.IntVar(&o.perServer, "connections", 8, "`connections` to each node")
 	f.Float64Var(&o.capacity, "capacity", 0, "what fits, in `requests` a second, else it is measured")
-	f.StringVar(&o.neighbors, "neighbors", "", "measure a quiet caller beside floods: users or tenants")
+	f.StringVar(&o.neighbors, "neighbors", "", "a quiet caller beside floods: guests, users or tenants")
 	f.StringVar(&o.floods, "floods", allFloods, "`floods` of -neighbors")
 	f.StringVar(&o.floodAt, "flood-at", "", "only flood this `endpoint`; -neighbors runs that")
 	if err := f.Parse(args); err != nil {
@@ -59,8 +59,8 @@ func parse(args []string) (*options, error) {
 	if f.NArg() > 0 {
 		return nil, fmt.Errorf("no argument is expected: %q", f.Args())
 	}
-	if !slices.Contains([]string{"", "users", "tenants"}, o.neighbors) {
-		return nil, fmt.Errorf("-neighbors: %q is neither users nor tenants", o.neighbors)
+	if !slices.Contains([]string{"", guests, "users", "tenants"}, o.neighbors) {
+		return nil, fmt.Errorf("-neighbors: %q is none of guests, users and tenants", o.neighbors)
 	}
 	o.flags = strings.Fields(*flags)
 	o.shape = &load.Shape{
