@@ -120,7 +120,7 @@ var mutations = []mutation{
 	},
 	{
 		"expired-alive", "internal/core/lease/lessor.go",
-		"case h.revoking || h.deadline <= now && !l.frozen:", "case h.revoking:",
+		"case h.revoking || l.expiry(h) <= now && !l.frozen:", "case h.revoking:",
 	},
 	{
 		"lease-detached", "internal/core/lease/lessor.go",

@@ -26,8 +26,7 @@ type Lessor struct {
 	lastGrantID uint64
 	stats       Stats
 	frozen      bool
-	// outage is the time of NoteOutage, 0 for none.
-	outage wire.Instant
+	outage      outage
 }
 
 // leaseState is what the lessor knows of a lease.
@@ -122,21 +121,6 @@ func (l *Lessor) Freeze(now wire.Instant, frozen bool) (alive []kv.LeaseID) {
 	return alive
 }
 
-// graceMax bounds the time that an outage adds to a lease. Else one outage a day would keep a lease
-// of a day for ever.
-const graceMax = time.Minute
-
-// NoteOutage notes that holders may have been unable to renew at a time. No lease expires until its
-// time to live, or graceMax, has passed since.
-func (l *Lessor) NoteOutage(at wire.Instant) { l.outage = max(l.outage, at) }
-
-func (l *Lessor) expiry(h *leaseState) wire.Instant {
-	if l.outage == 0 {
-		return h.deadline
-	}
-	return max(h.deadline, after(l.outage, min(h.ttl, graceMax)))
-}
-
 // Grant makes a lease; id is not 0, ttl in seconds. It returns
 // kv.ErrLeaseExists, kv.ErrLeaseTTLTooLarge and kv.ErrTooManyRequests.
 func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64, err error) {
@@ -210,7 +194,7 @@ func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uin
 func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 	h := l.leases[id]
 	if h == nil {
-		h = &leaseState{id: id, ttl: seconds(kv.LeaseTTLMin), deadline: now}
+		h = &leaseState{id: id, ttl: seconds(kv.LeaseTTLMin), deadline: l.outage.before(now)}
 		l.leases[id] = h
 	}
 	if h.firstFuture != 0 { // the recovery may have undone splits
