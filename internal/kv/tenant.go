@@ -93,6 +93,8 @@ type TenantState struct {
 	Alarms    []Alarm `json:"alarms,omitempty"`
 	// Sealed means that the replica has a fence, as it gets when its job has filled it.
 	Sealed bool `json:"sealed,omitempty"`
+	// Inherited counts the last Alarms, which are those of its full nodes.
+	Inherited int `json:",omitempty"`
 }
 
 // TenantsStatus sums up the tenants in a node's shard map.

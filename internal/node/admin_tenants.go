@@ -156,7 +156,9 @@ func (n *Node) TenantStates(tenant kv.ShardID) (states []kv.TenantState) {
 		})
 	}
 	for i := range states {
-		states[i].Alarms = n.withFullNodes(states[i].Shard.ID, states[i].Alarms)
+		s := &states[i]
+		all := n.withFullNodes(s.Shard.ID, s.Alarms)
+		s.Alarms, s.Inherited = all, len(all)-len(s.Alarms)
 	}
 	return states
 }

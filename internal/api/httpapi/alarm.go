@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -36,8 +38,15 @@ func (a *clusterAPI) clearAlarms(w http.ResponseWriter, r *http.Request) error {
 		if !fits(alarm) {
 			continue
 		}
-		if _, err := a.maintainer.ClearAlarm(r.Context(), alarm); err != nil {
+		changed, err := a.maintainer.ClearAlarm(r.Context(), alarm)
+		if err != nil {
 			return err
+		}
+		if !changed && auth.BoundShard(r.Context()).IsTenant() {
+			if left, _ := a.maintainer.Alarms(r.Context()); slices.Contains(left, alarm) {
+				return kv.Invalid("the alarm of node %d is the cluster's: only root can disarm "+
+					"it, without --tenant", uint64(alarm.Node))
+			}
 		}
 		cleared = append(cleared, alarm)
 	}
@@ -74,8 +83,9 @@ func (a *clusterAPI) answerAlarms(w http.ResponseWriter, r *http.Request, alarms
 	}
 	j := kvjson.NewAlarms(alarms)
 	for i := range shards {
-		if s := &shards[i]; len(s.State.Alarms) > 0 {
-			j.Tenants = append(j.Tenants, kvjson.TenantAlarms{Name: s.Name, Alarms: s.State.Alarms})
+		if s := &shards[i]; len(s.State.Alarms) > s.State.Inherited {
+			own := s.State.Alarms[:len(s.State.Alarms)-s.State.Inherited]
+			j.Tenants = append(j.Tenants, kvjson.TenantAlarms{Name: s.Name, Alarms: own})
 		}
 	}
 	setRevision(w.Header(), a.lastSeen(r))

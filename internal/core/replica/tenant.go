@@ -50,7 +50,8 @@ func (a *Alarms) Refuse(now wire.Instant, from Origin, bytes int, out *Output) b
 	case !a.canServe(): // its log may have a change of the alarm that is not applied yet
 	case a.IsFull():
 		refusal := &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its " +
-			"quota. Delete keys and compact, or have the quota raised; then disarm the alarm"}
+			"quota. Delete keys and compact, revoke leases, or have the quota raised; then " +
+			"disarm the alarm"}
 		a.reads.confirm(now, from, refusal, out)
 		return true
 	case a.quotaBytes == 0 || a.usedBytes()+int64(bytes) <= a.quotaBytes:

@@ -62,8 +62,8 @@ func (t *View) diagnoseTenants(answers []Answer) {
 	}
 	if len(full) > 0 {
 		t.Warnings = append(t.Warnings, fmt.Sprintf("puts are refused for %s: the quota is "+
-			"reached. Raise it with miruvor tenant set, or delete keys and compact. Then run "+
-			"miruvor alarm disarm --tenant NAME.", t.nameShards(full)))
+			"reached. Raise it with miruvor tenant set, or delete keys and compact, or revoke "+
+			"leases. Then run miruvor alarm disarm --tenant NAME.", t.nameShards(full)))
 	}
 	for i := range answers {
 		t.Warnings = append(t.Warnings, answers[i].Status.Tenants.Failures...)
