@@ -21,7 +21,10 @@ func (l *Ledger) Range(
 	ctx context.Context, req *kv.RangeRequest, read func() (kv.RangeResponse, error),
 ) (resp kv.RangeResponse, h *Hold, err error) {
 	kind := KindOf(req)
-	if h, err = l.reserve(ctx, expected(ctx, kind)); err != nil {
+	if need := expected(ctx, kind); kind == Get && need > shortMemory {
+		h = l.Open(ctx, Answers)
+		h.Try(need) // a guess must not make a short one wait
+	} else if h, err = l.reserve(ctx, need); err != nil {
 		return resp, nil, err
 	}
 	return answer(ctx, l, h, kind, read, func(r kv.RangeResponse) int64 { return memoryOf(r.KVs) })
@@ -121,18 +124,18 @@ func (l *Ledger) adjust(ctx context.Context, h *Hold, kind Kind, need int64) (_ 
 	if c := h.conn; c != nil { // of two concurrent updates, one may be lost
 		c.answers[kind].Store(max(need, c.answers[kind].Load()/4))
 	}
-	if need > h.amount { // which only this goroutine changes now
+	if need > max(h.amount, shortMemory) { // which only this goroutine changes now
 		return h, h.Try(need - h.amount)
 	}
 	h.Set(need)
 	return h, true
 }
 
-// overdraw sets the amount, unless the node has twice its bound.
+// overdraw sets the amount, unless the node has twice its bound, and the account its part.
 func (h *Hold) overdraw(amount int64) bool {
 	h.account.ledger.mu.Lock()
 	defer h.account.ledger.mu.Unlock()
-	fits := h.book.total < 2*h.book.size
+	fits := h.book.total < 2*h.book.size || h.book.fits(h.account, amount, h.book.factor)
 	if fits {
 		h.book.add(h, amount-h.amount)
 	}

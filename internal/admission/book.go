@@ -6,8 +6,9 @@ import "cmp"
 type book struct {
 	rule
 	resource Resource
-	total    int64
-	held     map[*Account]int64
+	// excess is the part of total by which accounts have overdrawn. Others don't pay for it.
+	total, excess int64
+	held          map[*Account]int64
 	// lines has the accounts that wait.
 	lines map[*Account]*line
 	// served counts the times that a line was begun or served.
@@ -38,7 +39,7 @@ func (b *book) try(h *Hold, n int64) bool {
 	a, factor := h.account, b.factor
 	if b.resource.isMemory() && h.amount+n <= b.size/smallDivisor {
 		factor *= 2
-	} else if first := b.next(); first != nil && b.held[first.hold.account] <= b.held[a] {
+	} else if first := b.next(); first != nil && b.rank(first.hold, first.n) <= b.rank(h, n) {
 		return false
 	}
 	if !b.fits(a, n, factor) {
@@ -49,7 +50,7 @@ func (b *book) try(h *Hold, n int64) bool {
 }
 
 func (b *book) fits(a *Account, n, factor int64) bool {
-	held, free := b.held[a], b.size-b.total-n
+	held, free := b.held[a], b.size-b.total+b.excess-n
 	return free >= 0 && held+n <= b.limit(a) && (factor == 0 || held <= factor*free)
 }
 
@@ -65,6 +66,10 @@ func (b *book) limit(a *Account) int64 {
 func (b *book) add(h *Hold, n int64) {
 	h.amount += n
 	b.total += n
+	if b.resource == Answers || b.resource == Events {
+		over := b.held[h.account] - b.size*b.factor/(b.factor+1)
+		b.excess += max(over+n, 0) - max(over, 0)
+	}
 	if b.held[h.account] += n; b.held[h.account] == 0 {
 		delete(b.held, h.account)
 	}
@@ -73,15 +78,25 @@ func (b *book) add(h *Hold, n int64) {
 	}
 }
 
-// next returns the first waiter of the account that holds least, or nil.
+// rank is what an account would hold with n more. A long answer may need all of its resource, so
+// shorter ones must not pass it.
+func (b *book) rank(h *Hold, n int64) int64 {
+	if b.resource == LongAnswers {
+		n = 0
+	}
+	return b.held[h.account] + n
+}
+
+// next returns the waiter with the lowest rank of those that are first in their lines, or nil.
 func (b *book) next() (first *waiter) {
 	var least int64
 	var oldest uint64
 	for a, waiting := range b.lines {
-		held := b.held[a]
-		isBefore := first == nil || held < least || held == least && waiting.servedAt < oldest
-		if isBefore && held < b.limit(a) {
-			first, least, oldest = waiting.first(), held, waiting.servedAt
+		w := waiting.first()
+		rank := b.rank(w.hold, w.n)
+		isBefore := first == nil || rank < least || rank == least && waiting.servedAt < oldest
+		if isBefore && b.held[a] < b.limit(a) {
+			first, least, oldest = w, rank, waiting.servedAt
 		}
 	}
 	return first

@@ -3,6 +3,7 @@ package admission
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -103,9 +104,18 @@ func (c *Conn) Close() {
 	defer l.mu.Unlock()
 	delete(l.conns, c.ID)
 	c.leave()
-	if c.guest.opened--; c.guest.opened == 0 {
-		delete(l.guests, c.guest.name)
-	}
+	c.guest.opened--
+}
+
+// forgetGuests deletes those that have no connection, and hold nothing.
+func (l *Ledger) forgetGuests() {
+	maps.DeleteFunc(l.guests, func(_ string, a *Account) bool {
+		isUsed := a.opened > 0
+		for r := 0; r < len(l.books) && !isUsed; r++ {
+			isUsed = l.books[r].held[a] > 0
+		}
+		return !isUsed
+	})
 }
 
 // moveTo makes the connection count for an account, with one of each resource.
@@ -219,6 +229,7 @@ func (l *Ledger) hasStalled(c *Conn, unread time.Duration) bool {
 func (l *Ledger) Tick() {
 	var stalled, refused []*Conn
 	l.mu.Lock()
+	l.forgetGuests()
 	for _, c := range l.conns {
 		if c.socket == nil {
 			continue

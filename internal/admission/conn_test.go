@@ -41,8 +41,20 @@ func TestRefusedConnIsClosed(t *testing.T) {
 		t.Errorf("the first: %+v, the second: %+v", kept, refused)
 	}
 	ConnOf(first).Close()
-	if ConnOf(second).Close(); len(l.Holders())+len(l.guests)+len(l.conns) != 0 {
+	ConnOf(second).Close()
+	if l.Tick(); len(l.Holders())+len(l.guests)+len(l.conns) != 0 {
 		t.Errorf("left are %v, %v and %v", l.Holders(), l.guests, l.conns)
+	}
+}
+
+func TestGuestKeepsItsLeasesWithoutAConn(t *testing.T) {
+	l := sized(Leases, 4)
+	before, _ := dial(t, l, "a:1")
+	l.Open(before, Leases).Set(3)
+	ConnOf(before).Close()
+	l.Tick()
+	if after, _ := dial(t, l, "a:2"); l.Open(after, Leases).Try(1) {
+		t.Error("it gets more by connecting again")
 	}
 }
 

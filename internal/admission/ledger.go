@@ -208,8 +208,9 @@ func (l *Ledger) holder(a *Account) kv.Holder {
 	held := func(r Resource) int64 { return l.books[r].held[a] }
 	h := kv.Holder{
 		Name: a.name, AnswerBytes: held(Answers) + held(LongAnswers), EventBytes: held(Events),
-		Connections: held(Connections) + held(guestConnections), Streams: held(Streams),
-		Watches: held(Watches), Leases: held(Leases), PasswordChecks: held(PasswordChecks),
+		Connections: held(Connections) + held(guestConnections),
+		Streams:     held(Streams) + held(Calls),
+		Watches:     held(Watches), Leases: held(Leases), PasswordChecks: held(PasswordChecks),
 		Jobs: held(Jobs), Files: held(Files),
 	}
 	for r := range l.books {

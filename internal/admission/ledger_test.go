@@ -117,7 +117,7 @@ func TestAnswerWaitsForItsMemory(t *testing.T) {
 		l := sized(Answers, 10<<20)
 		ctx, _ := dial(t, l, "a:1")
 		for _, want := range []int{2, 1} {
-			others, _ := l.Take(t.Context(), Answers, 9<<20)
+			others, _ := l.Take(ctx, Answers, 7<<20)
 			time.AfterFunc(time.Second, others.Release)
 			reads, began := 0, time.Now()
 			_, h, err := l.Range(ctx, &kv.RangeRequest{}, func() (kv.RangeResponse, error) {

@@ -15,8 +15,9 @@ const (
 	Answers Resource = iota
 	LongAnswers
 	Events
-	// Streams are the calls that no Port limits.
+	// Streams are those of watches, and Calls all others that no Port limits.
 	Streams
+	Calls
 	Watches
 	// Connections belong to users. Guests' can be closed to make room, so they count apart.
 	Connections
@@ -24,7 +25,7 @@ const (
 	// Relays are the HTTP/2 requests that are not gRPC. Each is a connection too.
 	Relays
 	Leases
-	// Renewals are those of leases that take long.
+	// Renewals are those of leases, beyond the first few of each stream.
 	Renewals
 	PasswordChecks
 	// Jobs are du, history, undo and backups.
@@ -56,6 +57,7 @@ var rules = [resources]rule{
 	LongAnswers:      {name: "long_answer_bytes", size: Unlimited, factor: 1},
 	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
 	Streams:          {name: "streams", size: 44_000, factor: 3},
+	Calls:            {name: "calls", size: 44_000, factor: 3},
 	Watches:          {name: "watches", size: Unlimited, factor: 3},
 	Connections:      {name: "connections", size: Unlimited, factor: 3},
 	guestConnections: {name: "guest_connections", size: Unlimited},

@@ -25,6 +25,16 @@ const (
 	grantedFor = 5 * time.Second
 )
 
+type sharingKey struct{}
+
+// WithSharedEvents returns the context for a stream whose API encodes events once for all streams.
+func WithSharedEvents(ctx context.Context) context.Context {
+	return context.WithValue(ctx, sharingKey{}, true)
+}
+
+// SharesEvents reports whether a context comes from WithSharedEvents.
+func SharesEvents(ctx context.Context) bool { return ctx.Value(sharingKey{}) != nil }
+
 // NewUnread returns the Unread of a caller's stream.
 func (l *Ledger) NewUnread(ctx context.Context) Unread { return Unread{hold: l.Open(ctx, Events)} }
 
@@ -64,10 +74,14 @@ func (u *Unread) Dropped(bytes int) {
 	u.settle()
 }
 
-// Sending notes that the API has taken a response from the queue.
-func (u *Unread) Sending(bytes int) {
-	u.sending = min(u.sending, SendBufferBytes) + int64(bytes)
-	u.Dropped(bytes)
+// Sending notes that the API has taken a response from the queue. It copies a short one, even if
+// streams share that, and so have reserved less.
+func (u *Unread) Sending(bytes, reserved int) {
+	u.sending = min(u.sending, SendBufferBytes) + int64(reserved)
+	if bytes <= 2*SendBufferBytes {
+		u.sending += int64(bytes - reserved)
+	}
+	u.Dropped(reserved)
 }
 
 // Sent notes that the API has sent all that it has taken.

@@ -108,7 +108,9 @@ var ledgerDivisors = map[admission.Resource]int64{
 	admission.Answers:     answerDivisor,
 	admission.LongAnswers: longRangeDivisor,
 	admission.Events:      watchDivisor,
-	admission.Streams:     96 << 10,
+	admission.Streams:     64 << 10,
+	admission.Calls:       64 << 10,
+	admission.Renewals:    96 << 10,
 	admission.Leases:      4 << 10,
 }
 

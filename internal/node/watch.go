@@ -59,8 +59,12 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 		s.Close()
 		return kv.ErrTenantNotFound
 	}
-	opened := make(chan bool, 1)
-	h.put(func(_ wire.Instant, m *watch.Hub) { opened <- m.Open(s.id, s.tenant) })
+	opened, shares := make(chan bool, 1), admission.SharesEvents(ctx)
+	h.put(func(_ wire.Instant, m *watch.Hub) {
+		if opened <- m.Open(s.id, s.tenant); shares {
+			m.ShareEvents(s.id)
+		}
+	})
 	select {
 	case ok := <-opened:
 		if ok {
@@ -227,7 +231,7 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	}
 	d := s.queue[0]
 	s.charge(d.Bytes)
-	s.unread.Sending(d.Reserved)
+	s.unread.Sending(d.Bytes, d.Reserved)
 	if events := d.Response.Events; len(events) > 0 {
 		s.answered.Raise(events[len(events)-1].KV.ModRevision)
 	}

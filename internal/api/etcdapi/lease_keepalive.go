@@ -27,6 +27,7 @@ func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error
 	defer cancel()
 	r := &renewals{
 		api: s.api, stream: stream, results: make(chan renewal),
+		own:   make(chan struct{}, ownRenewalsMax),
 		young: make(chan struct{}, youngRenewalsMax), sending: make(chan struct{}, 1),
 	}
 	// This goroutine exits after the handler returns, which makes Recv fail.
@@ -36,10 +37,12 @@ func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error
 
 const (
 	// youngRenewalsMax limits a stream's concurrent renewals. One that runs longer than
-	// youngFor counts in the ledger instead, so that renewals
+	// youngFor no longer counts, so that renewals
 	// blocked on a revocation don't hold up the rest.
 	youngRenewalsMax = 256
-	youngForMax      = 50 * time.Millisecond
+	// ownRenewalsMax of a stream need no room in the ledger.
+	ownRenewalsMax = 2
+	youngForMax    = 50 * time.Millisecond
 	// overtakeAfter is how long a response waits for the one before it.
 	overtakeAfter = 500 * time.Millisecond
 )
@@ -55,6 +58,7 @@ type renewals struct {
 	// young is a semaphore for the young renewals. count includes the old ones.
 	young chan struct{}
 	count atomic.Int64
+	own   chan struct{}
 	slow  slowRenewals
 	// sending is held during Send. For backpressure, no renewal starts meanwhile.
 	sending chan struct{}
@@ -110,24 +114,38 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 	}
 	r.sending <- struct{}{}
 	<-r.sending
+	unreserve := r.reserve(ctx)
+	if unreserve == nil {
+		return nil
+	}
 	r.count.Add(1)
-	aged := make(chan *admission.Hold, 1) // nil if it has kept its slot
-	aging := time.AfterFunc(r.youngFor(), func() {
-		if old := r.api.limiters.ledger.Open(ctx, admission.Renewals); old.Try(1) {
-			<-r.young
-			aged <- old
-		}
-		close(aged)
-	})
+	aging := time.AfterFunc(r.youngFor(), func() { <-r.young })
 	return func() {
 		r.count.Add(-1)
-		if !aging.Stop() {
-			if old := <-aged; old != nil {
-				old.Release()
-				return
-			}
+		if unreserve(); aging.Stop() {
+			<-r.young
 		}
-		<-r.young
+	}
+}
+
+// reserve counts a renewal as one of the stream's own, or in the ledger. It returns nil if ctx ends
+// first.
+func (r *renewals) reserve(ctx context.Context) (release func()) {
+	for {
+		if len(r.own) < cap(r.own) { // only this goroutine adds
+			r.own <- struct{}{}
+			return func() { <-r.own }
+		}
+		if held := r.api.limiters.ledger.Open(ctx, admission.Renewals); held.Try(1) {
+			return held.Release
+		}
+		select {
+		case r.own <- struct{}{}:
+			return func() { <-r.own }
+		case <-time.After(overtakeAfter): // its own may wait for revocations
+		case <-ctx.Done():
+			return nil
+		}
 	}
 }
 

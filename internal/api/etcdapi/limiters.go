@@ -74,7 +74,11 @@ func (r *limiters) admit(
 		}
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	held, err := r.ledger.Take(admission.WithAccount(ctx, user), admission.Streams, 1)
+	resource := admission.Calls
+	if method == "/etcdserverpb.Watch/Watch" {
+		resource = admission.Streams
+	}
+	held, err := r.ledger.Take(admission.WithAccount(ctx, user), resource, 1)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}

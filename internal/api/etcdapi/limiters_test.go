@@ -17,17 +17,20 @@ import (
 func TestOtherCallsAreBounded(t *testing.T) {
 	limiters := newLimiters(nil, requestTimeoutDefault, 0)
 	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
-	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
+	const renew, put = "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.KV/Put"
+	for err := error(nil); err == nil; { // these take nothing from the others
+		_, err = g.Admit(t.Context(), "/etcdserverpb.Watch/Watch", nil)
+	}
 	var last grpcserver.Slot
-	for i := range limiters.ledger.Size(admission.Streams) * 3 / 4 {
-		slot, err := g.Admit(t.Context(), watch, nil)
+	for i := range limiters.ledger.Size(admission.Calls) * 3 / 4 {
+		slot, err := g.Admit(t.Context(), renew, nil)
 		if err != nil {
 			t.Fatalf("stream %d: %v", i, err)
 		}
 		last = slot
 	}
 	for range 2 {
-		for _, method := range []string{watch, "/v3lockpb.Lock/Lock"} {
+		for _, method := range []string{renew, "/v3lockpb.Lock/Lock"} {
 			if _, err := g.Admit(t.Context(), method, nil); !errors.Is(
 				err, rpctypes.ErrGRPCRequestTooManyRequests,
 			) {
@@ -39,7 +42,7 @@ func TestOtherCallsAreBounded(t *testing.T) {
 		}
 		last.Release(0, codes.OK)
 		var err error
-		if last, err = g.Admit(t.Context(), watch, nil); err != nil {
+		if last, err = g.Admit(t.Context(), renew, nil); err != nil {
 			t.Errorf("after one has ended: %v", err)
 		}
 	}

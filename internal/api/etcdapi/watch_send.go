@@ -169,7 +169,7 @@ func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event) error {
 	if encoded == nil {
 		return s.sendLong(m.long(events))
 	}
-	if len(encoded.bytes) > 4*longPartBytes { // the outbox would copy them for each stream
+	if len(encoded.bytes) > 2*outboxBytesMax { // the outbox would copy them for each stream
 		parts := slices.Values([][]byte{m.append(nil), encoded.bytes})
 		return s.sendLong(&grpcserver.Long{Size: m.size() + len(encoded.bytes), Parts: parts})
 	}

@@ -55,7 +55,7 @@ func (r *reader) dispatch(after kv.Revision, events []kv.Event) (full []*watch) 
 	}
 	sharers := 0
 	for _, w := range r.batched {
-		if w.batch.isSharedAndLong() {
+		if w.batch.isShared() {
 			sharers++
 		}
 	}
@@ -119,7 +119,7 @@ type batch struct {
 	bytes int
 	// of is the length of the shared slice.
 	of int
-	// sharers counts the batches of that slice that are isSharedAndLong.
+	// sharers counts the batches of that slice that are isShared.
 	sharers int
 }
 
@@ -129,17 +129,20 @@ const (
 	partBytes = 64 << 10
 )
 
-func (b *batch) isSharedAndLong() bool {
-	return b.bytes > longBytes && b.first >= 0 && 2*len(b.events) > b.of
-}
+// isShared reports whether the batch is most of the shared slice.
+func (b *batch) isShared() bool { return b.first >= 0 && 2*len(b.events) > b.of }
 
-// memory returns what the batch costs its stream. Watches divide a long revision among them, or
-// most would wait, and then read it again.
-func (b *batch) memory() int {
-	if b.sharers < 2 || !b.isSharedAndLong() {
-		return b.bytes
+// memory returns what the batch costs its stream. Watches divide what they share, or most would
+// wait, and then read it again.
+func (b *batch) memory(sharesEncoding bool) int {
+	switch {
+	case b.sharers < 2 || !b.isShared():
+	case b.bytes > longBytes:
+		return b.bytes/b.sharers + partBytes + b.bytes/len(b.events)
+	case sharesEncoding:
+		return b.bytes / b.sharers
 	}
-	return b.bytes/b.sharers + partBytes + b.bytes/len(b.events)
+	return b.bytes
 }
 
 // add appends all[i]. Adjacent events need no copy.

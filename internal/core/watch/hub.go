@@ -142,6 +142,13 @@ func (h *Hub) Open(id StreamID, of kv.ShardID) bool {
 	return true
 }
 
+// ShareEvents notes that a stream's receiver makes no copy of its own of events.
+func (h *Hub) ShareEvents(id StreamID) {
+	if s := h.streams[id]; s != nil {
+		s.shares = true
+	}
+}
+
 // Add starts a watch under an ID that is new on the stream. Begun follows.
 func (h *Hub) Add(now wire.Instant, on StreamID, id kv.WatchID, req kv.WatchRequest) {
 	h.now = now

@@ -11,6 +11,8 @@ type stream struct {
 	list []*watch
 	// starved is set from a refusal by Config.Reserve until Granted.
 	ended, starved bool
+	// shares is set by ShareEvents.
+	shares bool
 	// bytes is the number of bytes that are delivered and not consumed.
 	bytes int
 	// batched is the size of the events that dispatch has collected for the stream, and not sent.
@@ -151,7 +153,7 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 	if !h.hasRoom(w.stream) {
 		return false
 	}
-	reserved := b.memory() + responseBytes
+	reserved := b.memory(w.stream.shares && w.state == synced) + responseBytes
 	if s := w.stream; h.cfg.Reserve != nil && !h.cfg.Reserve(s.id, reserved) {
 		s.starved, s.overflow = true, overflow{}
 		return false

@@ -17,6 +17,7 @@ var _ grpc.ServerStream = serverStream{}
 
 // serveStream runs the handler of a stream.
 func (st *stream) serveStream() {
+	defer st.dropQueued()
 	if !st.awaitOpen() {
 		return
 	}

@@ -31,6 +31,8 @@ type input struct {
 	// partial is an incomplete message, messages are complete and wait for the handler.
 	partial  *buffer
 	messages []*buffer
+	// queuedBytes is the memory of a stream's messages.
+	queuedBytes int64
 	// failure is the error that stopped reading.
 	failure error
 	// windowUsed are bytes that were received and not yet returned to the stream's
@@ -92,8 +94,9 @@ func (st *stream) data(part []byte, size int, endStream bool) {
 	for len(part) > 0 && in.failure == nil {
 		part = st.assemble(part)
 	}
-	failure, grant := in.failure, st.takeWindowToReturn(endStream)
+	failure, grant, queued := in.failure, st.takeWindowToReturn(endStream), in.queuedBytes
 	in.mu.Unlock()
+	st.checkQueued(queued)
 	if grant > 0 {
 		st.sendWindowUpdate(grant)
 	}
@@ -173,6 +176,7 @@ func (st *stream) addMessage(b *buffer) {
 		return
 	}
 	in.messages = append(in.messages, b)
+	st.countQueued(b, 1)
 }
 
 // Flags of a message.
@@ -281,6 +285,7 @@ func (st *stream) nextMessage() (*buffer, error) {
 		ended := in.ended.Load()
 		if len(in.messages) > 0 {
 			message := in.messages[0]
+			st.countQueued(message, -1)
 			clear(in.messages[:1])
 			in.messages = in.messages[1:]
 			grant := st.takeWindowToReturn(ended)

@@ -28,8 +28,8 @@ type Options struct {
 	Keepalive  Keepalive
 	// Admitter, if not nil, may refuse calls.
 	Admitter Admitter
-	// HasStalled, if not nil, is asked every second while a client reads nothing of a stream. After
-	// true the stream is reset, which gRPC's clients report as Unavailable.
+	// HasStalled, if not nil, is asked every second while a client reads nothing of a call. True
+	// ends the call. gRPC's clients report Unavailable for a stream.
 	HasStalled func(ctx context.Context, unread time.Duration) bool
 	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
@@ -69,6 +69,8 @@ type Server struct {
 	workers workers
 	// borrowers counts the connections that may use large output buffers.
 	borrowers atomic.Int32
+	// queuedBytes is the sum of input.queuedBytes.
+	queuedBytes atomic.Int64
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}

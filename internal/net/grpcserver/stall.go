@@ -60,15 +60,14 @@ func (st *stream) stopStallTimerLocked() {
 func (st *stream) checkStall() {
 	checks, blocked := st.countStall()
 	hasStalled := st.conn.server.opts.HasStalled
+	ends := st.method.unary != nil && checks >= stallChecksMax ||
+		checks > 0 && hasStalled != nil && hasStalled(st, time.Duration(checks)*stallCheckEvery)
 	switch {
-	case st.method.unary == nil:
-		if checks > 0 && hasStalled != nil &&
-			hasStalled(st, time.Duration(checks)*stallCheckEvery) {
-			st.endUnread(blocked)
-		}
-	case checks < stallChecksMax:
+	case !ends:
 	case blocked:
 		st.conn.fail(errNotRead)
+	case st.method.unary == nil:
+		st.endUnread()
 	default:
 		st.cancel(context.DeadlineExceeded)
 		st.wake()
@@ -77,11 +76,7 @@ func (st *stream) checkStall() {
 
 // endUnread ends a stream, which may be amid a message. Clients may repeat a refused stream by
 // themselves. That is safe for etcd's streams, but not for a relayed request.
-func (st *stream) endUnread(blocked bool) {
-	if blocked {
-		st.conn.fail(errNotRead)
-		return
-	}
+func (st *stream) endUnread() {
 	code := http2.ErrCodeRefusedStream
 	if st.method == relayed {
 		code = http2.ErrCodeCancel

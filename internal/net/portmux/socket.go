@@ -6,7 +6,7 @@ import (
 )
 
 // writeBytesMax limits a single write. Only a completed one shows that a client still reads.
-const writeBytesMax = 256 << 10
+const writeBytesMax = 64 << 10
 
 // Write implements io.Writer.
 func (c *muxConn) Write(b []byte) (written int, _ error) {

@@ -1,0 +1,27 @@
+package watch
+
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func TestWatchesDivideWhatTheyShare(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes, first   int
+		sharesEncoding bool
+		want           int
+	}{
+		"one encoding":       {1_000_000, 0, true, 10_000},
+		"an encoding each":   {1_000_000, 0, false, 1_000_000},
+		"a copy":             {1_000_000, -1, true, 1_000_000},
+		"encodings in parts": {100_000_000, 0, false, 1_100_000 + partBytes},
+	} {
+		b := batch{
+			events: make([]kv.Event, 1000), of: 1000, sharers: 100, bytes: c.bytes, first: c.first,
+		}
+		if got := b.memory(c.sharesEncoding); got != c.want {
+			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package grpcserver_test
+
+import (
+	"bytes"
+	"io"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+)
+
+// Each stream gets no window, and has 12 MiB of empty messages waiting. The third is too many.
+func TestQueuedRequestsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := &fakeLimit{most: 3, ended: map[codes.Code]int{}}
+		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
+		r := rawFrames(t, dial())
+		r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
+		go func() { _, _ = io.Copy(io.Discard, r.conn) }()
+		for _, id := range []uint32{1, 3, 5} {
+			r.headers(id, false, chatFields)
+			for range 60 {
+				r.must(r.WriteData(id, false, bytes.Repeat(make([]byte, 5), 3000)))
+				synctest.Wait()
+			}
+		}
+		limit.check(t, 2, map[codes.Code]int{codes.Canceled: 1})
+	})
+}
