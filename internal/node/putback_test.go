@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -224,4 +225,18 @@ func TestPutBackRefuses(t *testing.T) {
 	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: {}, 1: {}}, "no node.json")
 	c.start(0)
 	c.awaitReady(0)
+}
+
+func TestDirectoryWithoutReplicasComesBack(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 5, 1, DurabilityOS)
+	c.awaitAll()
+	spare := slices.IndexFunc(c.nodes, func(n *Node) bool {
+		return len(n.shards.Map().ShardsOn(n.self.ID)) == 0
+	})
+	if _, _, err := repair.PutBack(c.setAside(spare), nil); err != nil {
+		t.Fatal(err)
+	}
+	c.start(spare)
+	c.awaitAll()
 }

@@ -140,7 +140,7 @@ func reinstate(
 }
 
 // hasCurrent reports whether a directory has a replica that is still a member of its
-// shard, as far as the leader knows.
+// shard, as far as the leader knows, or has none that could have been replaced.
 func hasCurrent(
 	e engine.Engine, shards []kv.ShardID, copies map[kv.ShardID]Copy,
 ) (bool, error) {
@@ -148,6 +148,7 @@ func hasCurrent(
 	if err != nil {
 		return false, err
 	}
+	hasNone := true
 	for _, shard := range shards {
 		held, err := replica.StoredID(e, shard, id.Node, id.ReplicaIncarnation())
 		if err != nil {
@@ -156,6 +157,7 @@ func hasCurrent(
 		if c, ok := copies[shard]; held != 0 && (!ok || c.Replica == held) {
 			return true, nil
 		}
+		hasNone = hasNone && held == 0
 	}
-	return false, nil
+	return hasNone, nil
 }
