@@ -128,7 +128,7 @@ func (m *monitor) members() (members []health.Member) {
 		member := health.Member{
 			Node: node.ID, Name: kv.NodeName(node.ID, node.Name),
 			Connected: link.Connected, Relayed: link.Via != 0, Connects: link.Counters.Connects,
-			Old: greeted && !feature.Findings.In(peer.Level),
+			Old: greeted && !feature.Findings.In(peer.Level), Stalls: link.Stalls,
 		}
 		member.Sent, member.Lost = n.transport.Packets(node.ID)
 		members = append(members, member)

@@ -70,7 +70,7 @@ func (m *linkMeter) round(to Member) (long bool) {
 	streak(&m.steady, m.works && m.unheard <= 1)
 	streak(&m.relayed, to.Relayed)
 	streak(&m.unconnected, !to.Connected)
-	if to.Connected {
+	if to.Connected || to.Stalls > 0 {
 		m.ignored++
 	} else if m.unconnected >= outageRounds {
 		m.ignored, m.long.stalled = 0, 0
@@ -120,7 +120,8 @@ func (m *linkMeter) isMissing() bool { return m.unheard >= missingRounds }
 
 func (m *linkMeter) fault() kv.FindingKind {
 	switch {
-	case m.long.lost >= repeatsMin, m.long.stalled >= repeatsMin:
+	case m.long.lost >= repeatsMin, m.long.stalled >= repeatsMin,
+		m.last.Stalls >= repeatsMin && (m.last.Relayed || !m.last.Connected):
 		return LinkMTU
 	case m.outages.repeats(1) >= repeatsMin:
 		return LinkUnstable

@@ -69,9 +69,12 @@ func (t *Transport) dial(
 	for {
 		c, err := t.dialTCP(ctx, address, timeout)
 		if err != nil {
+			p.stalls.Store(0)
 			return nil, err
 		}
-		if err = t.encrypt(ctx, c, p, address); err == nil {
+		began := time.Now()
+		err = t.encrypt(ctx, c, p, address)
+		if t.noteTLS(ctx, p, address, time.Since(began), err); err == nil {
 			return c, nil
 		}
 		t.release(c)

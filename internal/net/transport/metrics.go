@@ -64,6 +64,8 @@ type PeerStatus struct {
 	// RefusedAsCopy is true if the peer refused the last attempt because it is connected
 	// to another process with this data directory or a copy of it.
 	RefusedAsCopy bool
+	// Stalls counts the last TLS handshakes that have timed out, while short packets passed.
+	Stalls int
 	// Queued is the number of messages in the queue.
 	Queued   int
 	Counters Counters

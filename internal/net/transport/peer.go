@@ -29,6 +29,8 @@ type peer struct {
 	// snapshotBreaks counts consecutive direct snapshot connections that broke. They may
 	// be the only ones with large packets.
 	snapshotBreaks atomic.Int32
+	// stalls is PeerStatus.Stalls.
+	stalls atomic.Int32
 	// speaksPlain makes the next dial use plaintext, after TLS has failed.
 	speaksPlain atomic.Bool
 	ctx         context.Context // ends with stop
@@ -207,7 +209,7 @@ func (p *peer) status() PeerStatus {
 		Node: p.node, Via: p.viaLocked(), Connected: p.connected.Load(), Heard: p.in.open(),
 		Problem: cmp.Or(p.problems.out, p.problems.in), RefusedAt: p.problems.refusedAt,
 		ConnectedAt: connectedAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
-		RefusedAsCopy: p.problems.asCopy, Downtime: p.downtime,
+		RefusedAsCopy: p.problems.asCopy, Downtime: p.downtime, Stalls: int(p.stalls.Load()),
 	}
 }
 

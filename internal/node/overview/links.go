@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -13,7 +14,7 @@ import (
 func (t *View) diagnoseLinks(answers []Answer) {
 	relayed := map[kv.NodeID][]string{} // by the relay
 	for _, v := range answers {
-		if v.Err != nil {
+		if v.Err != nil || health.Findings(v.Status.Findings).Has(v.Status.Node, health.LinkMTU) {
 			continue
 		}
 		if cause, isCut := dialsNobody(answers, &v.Status); isCut {
