@@ -18,7 +18,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/server"
@@ -27,6 +26,8 @@ import (
 
 // ErrClosed is what [Server.Ready] returns after [Server.Close].
 var ErrClosed = errors.New("miruvor: the server is closed")
+
+var errStartAgain = errors.New("the next start sets this data aside, and gets that of the majority")
 
 // Server is a running server. Its methods are safe for concurrent use.
 type Server struct {
@@ -63,15 +64,15 @@ func start(ctx context.Context, c *config.Resolved, listeners server.Listeners) 
 		endpoint: c.ClientURL(), stop: stop,
 		ready: make(chan struct{}), failed: make(chan error, 1), stopped: make(chan struct{}),
 	}
-	go s.run(running, inner, c.Node.Logger)
+	go s.run(running, inner, c)
 	return s, nil
 }
 
 // run stops the server when it fails or ctx ends.
-func (s *Server) run(ctx context.Context, inner *server.Server, log *slog.Logger) {
+func (s *Server) run(ctx context.Context, inner *server.Server, c *config.Resolved) {
 	err := inner.WaitReady(ctx, func(reason string) {
 		s.waiting.Store(&reason)
-		log.Info("waiting", "detail", reason)
+		c.Node.Logger.Info("waiting", "detail", reason)
 	})
 	if err == nil {
 		close(s.ready)
@@ -80,7 +81,11 @@ func (s *Server) run(ctx context.Context, inner *server.Server, log *slog.Logger
 	if errors.Is(err, ErrClosed) {
 		err = nil
 	}
-	if err = errors.Join(err, inner.Stop(context.Background())); err != nil {
+	peers := inner.OutvotedBy(ctx)
+	if err = errors.Join(err, inner.Stop(context.Background())); peers != nil {
+		err = errors.Join(err, cmp.Or(server.PrepareRebuild(&c.Node, peers), errStartAgain))
+	}
+	if err != nil {
 		s.err = fmt.Errorf("miruvor: %w", err)
 	}
 	close(s.stopped)
