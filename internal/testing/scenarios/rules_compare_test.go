@@ -118,6 +118,28 @@ func TestSplitPassesQuarantineOn(t *testing.T) {
 	})
 }
 
+// A leader that knows of a quarantine begins no merge.
+func TestMergePassesQuarantineOn(t *testing.T) {
+	prove(t, comparingEvery(time.Second), func(st *cluster) {
+		st.putAndRest()
+		st.split("m")
+		odd := st.others(st.leader(2))[0]
+		odd.RefuseAside(true)
+		odd.ChangeValue(2, "z")
+		st.Drop = func(m *sim.Message) bool {
+			return m.Request != nil && m.Request.Compare != nil && odd.Replica(2) != nil &&
+				odd.Replica(2).Quarantine().On()
+		}
+		st.Until("the quarantine", 30*time.Second, odd.Replica(2).Quarantine().On)
+		if st.merge("m"); odd.Replica(1).Quarantine().On() {
+			st.Failf("the sound shard is quarantined before the merge")
+		}
+		if st.Wait(5 * time.Second); !odd.Replica(1).Quarantine().On() {
+			st.Failf("the merged shard serves the changed value")
+		}
+	})
+}
+
 // If the leader is wrong in the same key or a later one, no replica is replaced by a copy of it.
 func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
 	for _, key := range []string{"a", "z"} {
