@@ -61,6 +61,7 @@ const (
 	KindPlan        Kind = 'q'
 	KindSuspended   Kind = 's'
 	KindQuarantined Kind = 'x'
+	KindSamples     Kind = 't'
 )
 
 const (

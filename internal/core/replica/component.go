@@ -121,9 +121,9 @@ func (r *Replica) connect() {
 		group: g, revisions: r.revisions, reads: r.reads, snapshots: r.snapshots,
 		members: r.members, idling: r.idling, splits: r.splits,
 	}
-	*r.snapshots = Snapshots{group: g, members: r.members}
+	r.rivals, r.samples = &rivals{group: g}, &logSamples{group: g}
+	*r.snapshots = Snapshots{group: g, members: r.members, samples: r.samples}
 	r.members.snapshots = r.snapshots
-	r.rivals = &rivals{group: g}
 	r.comparison = &Comparison{
 		group: g, outbox: r.outbox, splits: r.splits, quarantine: r.members.quarantine,
 	}
@@ -173,7 +173,7 @@ func (r *Replica) inOrder() []component {
 		r.splits, r.mergeSource, r.mergeTarget, r.fence,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
-		r.closing, r.feed, r.members, r.members.quarantine, r.comparison, r.rivals,
+		r.closing, r.feed, r.members, r.members.quarantine, r.comparison, r.rivals, r.samples,
 		r.reads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
 	}
 }

@@ -62,10 +62,14 @@ func (r *Replica) checkHistory(now wire.Instant, from *wire.Raft) bool {
 	return r.rivals.admit(from)
 }
 
-// CheckSnapshot is like the check of an append, for the position of an offered snapshot.
+// CheckSnapshot is like the check of an append, for the position and the samples of a snapshot.
 func (r *Replica) CheckSnapshot(now wire.Instant, h *wire.SnapshotHeader) error {
 	meta := h.Msg.GetSnapshot().GetMetadata()
 	err := r.checkTerm(h.Msg, raftlog.Position{Index: meta.GetIndex(), Term: meta.GetTerm()})
+	if other, found := r.samples.contradiction(h.Samples); found && err == nil {
+		err = r.conflict(h.Msg, ErrDiverged, "what it has applied contradicts index %d of term "+
+			"%d in the leader's snapshot", other.index, other.term)
+	}
 	if err != nil && h.Msg.GetTo() == uint64(r.id) {
 		r.idling.use(now)
 		r.rivals.add(now, h.Msg, err)
@@ -95,15 +99,15 @@ func (r *Replica) checkAppend(m *raftpb.Message) error {
 	return r.compareEntries(m)
 }
 
-// checkTerm compares a position in the leader's log with the last applied entry. Terms never
-// fall within a log, so this needs no log here, which may be truncated.
+// checkTerm compares a position in the leader's log with the last applied entry. It needs no log
+// here, which may be truncated.
 func (r *Replica) checkTerm(m *raftpb.Message, at raftlog.Position) error {
 	own, index, term := &r.state.applied, at.Index, at.Term
 	switch {
 	case index >= own.Index && term == 0 && own.Term > 0:
 		return r.conflict(m, ErrDiverged, "it has committed index %d, which the leader does "+
 			"not have", index)
-	case index >= own.Index && term < own.Term, index <= own.Index && term > own.Term:
+	case r.samples.applied().contradicts(sample{index: index, term: term}):
 		return r.conflict(m, ErrDiverged, "it has applied index %d of term %d, but the leader "+
 			"has index %d of term %d", own.Index, own.Term, index, term)
 	}

@@ -64,7 +64,8 @@ func Regroup(
 		st.applied.Revision = max(st.applied.Revision, rev)
 	}
 	return errors.Join(err, putApplied(b, d.Shard, keyspace.KindApplied, st.applied),
-		putDescriptor(b, d), b.Delete(quarantineKey(d.Shard))) // an operator has chosen this data
+		putDescriptor(b, d), b.Delete(samplesKey(d.Shard)),
+		b.Delete(quarantineKey(d.Shard))) // an operator has chosen this data
 }
 
 // RemoveUnusedLogs flushes an engine, and removes the logs of the shards that it does not have.

@@ -180,6 +180,9 @@ func (r *Replica) applyOne(e *raftpb.Entry, out *Output) {
 	if err != nil && !r.Quarantine().absorbs(err) {
 		r.broken(e.GetIndex(), "entry of term %d: %v", e.GetTerm(), err)
 	}
+	if err := r.samples.note(out.Batch, e); err != nil {
+		r.broken(e.GetIndex(), "samples: %v", err)
+	}
 	r.state.applied.Index, r.state.applied.Term = e.GetIndex(), e.GetTerm()
 	if r.role.leader && e.GetTerm() == r.role.term {
 		r.role.serving = true

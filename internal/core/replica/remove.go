@@ -211,7 +211,8 @@ func deleteState(e engine.Engine, desc *placement.Descriptor, keys kv.Range) err
 		}
 	}
 	removed := keyspace.NodeShardKey(keyspace.KindRemoved, shard)
-	if err := errors.Join(b.Set(removed, nil), b.Delete(quarantineKey(shard))); err != nil {
+	if err := errors.Join(b.Set(removed, nil), b.Delete(quarantineKey(shard)),
+		b.Delete(samplesKey(shard))); err != nil {
 		return fmt.Errorf("shard %v: delete: %w", shard, err)
 	}
 	if split := desc.Split; split != nil {

@@ -47,6 +47,7 @@ type Replica struct {
 	fence      *fence
 	comparison *Comparison
 	rivals     *rivals
+	samples    *logSamples
 
 	// Changes of the group's members and of its range.
 	members     *Members

@@ -20,6 +20,7 @@ import (
 type Snapshots struct {
 	*group
 	members *Members
+	samples *logSamples
 	// sending has the index of each snapshot that is being sent, by receiver. The log
 	// is not truncated above it.
 	sending map[kv.ReplicaID]uint64
@@ -64,6 +65,7 @@ func (s *Snapshots) send(to placement.Replica, m *raftpb.Message, out *Output) {
 		To: to.Node,
 		Header: wire.SnapshotHeader{
 			Shard: s.cfg.Shard, Msg: head, Descriptor: s.state.desc.Encode(),
+			Samples: s.samples.encode(),
 		},
 		View:  s.cfg.Engine.NewSnapshot(),
 		Range: s.state.desc.Range(),

@@ -40,7 +40,7 @@ func (g *generator) message() Message {
 }
 
 func (g *generator) header() SnapshotHeader {
-	h := SnapshotHeader{Shard: kv.ShardID(g.Uint32()), Descriptor: g.bytes()}
+	h := SnapshotHeader{Shard: kv.ShardID(g.Uint32()), Descriptor: g.bytes(), Samples: g.bytes()}
 	h.Msg = &raftpb.Message{}
 	g.proto(h.Msg.ProtoReflect())
 	h.Msg.Type = raftpb.MsgSnap.Enum()

@@ -287,4 +287,6 @@ type SnapshotHeader struct {
 	// Descriptor is the shard's encoded placement.Descriptor, which lists the receiving
 	// replica.
 	Descriptor []byte
+	// Samples describes some entries that the snapshot includes. Package replica encodes it.
+	Samples []byte
 }

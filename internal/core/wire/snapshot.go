@@ -12,6 +12,7 @@ const (
 	headerShard      = 1<<2 | kindUint
 	headerMsg        = 2<<2 | kindStruct
 	headerDescriptor = 3<<2 | kindBytes
+	headerSamples    = 4<<2 | kindBytes
 )
 
 const (
@@ -34,6 +35,7 @@ func AppendSnapshotHeader(buf []byte, h *SnapshotHeader) []byte {
 	buf = appendUint(buf, headerShard, uint64(h.Shard))
 	buf = appendMsg(append(buf, headerMsg), h.Msg)
 	buf = appendBytes(buf, headerDescriptor, h.Descriptor)
+	buf = appendBytes(buf, headerSamples, h.Samples)
 	return appendEnd(buf)
 }
 
@@ -50,6 +52,8 @@ func DecodeSnapshotHeader(data []byte) (SnapshotHeader, error) {
 			out.Msg = r.msg(new(msgSlot))
 		case headerDescriptor:
 			out.Descriptor = r.bytes()
+		case headerSamples:
+			out.Samples = r.bytes()
 		default:
 			r.skip(tag)
 		}

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -304,33 +306,67 @@ func TestRevertedNodeIsNamed(t *testing.T) {
 	})
 }
 
-// The old copies have truncated their logs, so the third node sees none of their entries.
+// The old copies have truncated their logs, so the third node sees none of their entries. After a
+// compaction, nothing in their data shows the other history either.
 func TestSnapshotReplacesNoOtherHistory(t *testing.T) {
 	set := setting{bounds: func(b *replica.Bounds) { b.LogKeepEntries = 0 }}
-	prove(t, set, func(st *cluster) {
-		third := st.leader(1)
-		copies := map[*node]sim.Directory{}
-		for _, h := range st.others(third) {
-			copies[h] = h.copyDirectory()
-			h.Start()
-			st.Wait(time.Second)
+	for cause, hide := range map[string]func(leader *node){
+		"in the leader's snapshot":         func(l *node) { l.compact(l.put("a", "floor")) },
+		"that the leader's snapshot lacks": (*node).forgetSamples,
+	} {
+		t.Run(cause, func(t *testing.T) {
+			prove(t, set, func(st *cluster) {
+				third := st.revertMajority()
+				hide(st.leader(1))
+				st.leader(1).putTimes(20, "other")
+				st.leader(1).Flush()
+				st.leader(1).put("a", "last")
+				st.Drop = func(m *sim.Message) bool {
+					return m.To == third.ID && m.RaftOf(kv.SystemShard) != nil
+				}
+				third.Start()
+				err := sim.Guard(func() { st.Wait(10 * time.Second) })
+				if err == nil || !strings.Contains(err.Error(), cause) {
+					st.Failf("the snapshot is not refused: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// revertMajority returns the third node, which is down. The others have written more than it has.
+func (st *cluster) revertMajority() (third *node) {
+	third = st.leader(1)
+	copies := map[*node]sim.Directory{}
+	for _, h := range st.others(third) {
+		copies[h] = h.copyDirectory()
+		h.Start()
+		st.Wait(time.Second)
+	}
+	third.putTimes(3, "lost")
+	third.Flush()
+	st.goBack(copies)
+	st.Wait(3 * time.Second)
+	st.leader(1).putTimes(20, "other")
+	return third
+}
+
+// forgetSamples restarts the running nodes as if an earlier release had applied their entries.
+func (h *node) forgetSamples() {
+	for _, n := range h.st.nodes {
+		if !n.Runs() {
+			continue
 		}
-		third.putTimes(3, "lost")
-		third.Flush()
-		st.goBack(copies)
-		st.Wait(3 * time.Second)
-		st.leader(1).putTimes(20, "other")
-		st.leader(1).Flush()
-		st.leader(1).put("a", "last")
-		st.Drop = func(m *sim.Message) bool {
-			return m.To == third.ID && m.RaftOf(kv.SystemShard) != nil
+		b := n.Engine().NewBatch()
+		err := errors.Join(b.Delete(keyspace.NodeShardKey(keyspace.KindSamples, 1)), b.Commit())
+		if err != nil {
+			h.st.Failf("%v", err)
 		}
-		third.Start()
-		err := sim.Guard(func() { st.Wait(10 * time.Second) })
-		if err == nil || !strings.Contains(err.Error(), "that the leader's snapshot lacks") {
-			st.Failf("the snapshot is not refused: %v", err)
-		}
-	})
+		n.Flush()
+		n.Kill()
+		n.Start()
+	}
+	h.st.Wait(3 * time.Second)
 }
 
 // Appends and acknowledgements that come again, long after their entries were applied, stop
