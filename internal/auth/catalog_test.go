@@ -3,6 +3,7 @@ package auth_test
 import (
 	"encoding/json"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -13,6 +14,7 @@ import (
 // addListed adds a tenant and a user of its name, as release 0.3.0 stores them.
 func (h *hostCluster) addListed(t auth.Tenant) kv.ShardID {
 	t.Shard = h.addDetached(t.Name)
+	synctest.Wait() // or a keeper may change the record meanwhile
 	tables, version := h.record()
 	tables.Tenants = append(tables.Tenants, t)
 	tables.Users = append(tables.Users, auth.User{Name: t.Name, Tenant: t.Name})
