@@ -108,5 +108,5 @@ func (r usersRecord) Publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.awaitViews(ctx, made.version, time.Now(), true)
+	return r.awaitViews(ctx, revocation{version: made.version, at: time.Now(), ask: true})
 }

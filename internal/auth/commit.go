@@ -49,16 +49,19 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 	case errors.Is(err, errUnchanged) && (!v.tables.Enabled || k.hasOnlyView(ctx)):
 		return nil
 	case errors.Is(err, errUnchanged):
-		// Another caller may have made the same change just now.
-		return k.awaitViews(ctx, v.version, v.since, len(v.tables.Tenants) > 0)
+		// Another caller may have made the same change just now, or this one with an error.
+		again := revocation{v.version, v.since, len(v.tables.Tenants) > 0, k.unreachedTenants()}
+		return k.awaitViews(ctx, again)
 	case err != nil:
 		return err
 	}
 	done := time.Now()
 	_, err = k.fetch(ctx, k.fetches.Load())
-	if narrows(&v.tables, made.after) && (err != nil || !k.hasOnlyView(ctx)) {
+	narrows, tenants := narrowing(&v.tables, made.after)
+	if narrows && (err != nil || !k.hasOnlyView(ctx)) {
 		hasTenants := len(v.tables.Tenants)+len(made.after.Tenants) > 0
-		if err := k.awaitViews(ctx, made.version, done, hasTenants); err != nil {
+		r := revocation{made.version, done, hasTenants, tenants}
+		if err := k.awaitViews(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -175,21 +178,4 @@ type Member interface {
 func (k *Keeper) hasOnlyView(ctx context.Context) bool {
 	m, ok := k.records.(Member)
 	return ok && m.IsAlone(ctx)
-}
-
-// awaitViews waits after a change that revokes something, until no node grants it any more: until
-// older views have expired or, with ask, until all nodes confirm the version.
-func (k *Keeper) awaitViews(
-	ctx context.Context, version uint64, changed time.Time, ask bool,
-) error {
-	if ask && k.host != nil && k.allKnow(ctx, version, changed.Add(ViewTTL)) {
-		return nil
-	}
-	select {
-	case <-time.After(ViewTTL - time.Since(changed)):
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
-			kv.ErrUncertain, ViewTTL)
-	}
 }

@@ -3,10 +3,12 @@ package auth
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -27,22 +29,108 @@ func (k *Keeper) answerView(query []byte) []byte {
 	return nil
 }
 
-// allKnow reports whether all nodes confirm a version of the tables before a deadline.
-func (k *Keeper) allKnow(ctx context.Context, version uint64, deadline time.Time) bool {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	if ctx.Err() != nil || k.host.RefreshMap(ctx) != nil { // a node may have just joined
-		return false
-	}
-	lacks := func(a meter.Answer) bool { return len(a.Data) == 0 }
-	query := binary.AppendUvarint(nil, version)
-	for pause := askPause; slices.ContainsFunc(k.host.AskAll(ctx, viewTopic, query), lacks); {
-		select {
-		case <-time.After(pause):
-			pause += askPause
-		case <-ctx.Done():
-			return false
+// errUnreached is for a revocation that holds for all but the renewals in a tenant.
+var errUnreached = fmt.Errorf("%w", kv.ErrUncertain)
+
+// revocation is a change that takes something away.
+type revocation struct {
+	version uint64
+	at      time.Time
+	// ask is set if the nodes can be asked whether they know it.
+	ask bool
+	// tenants have users who lose something.
+	tenants []kv.ShardID
+}
+
+// awaitViews waits until no node grants what was revoked: until all confirm the version, or older
+// views have expired. A tenant's users renew leases by an expired view too, while most nodes of the
+// tenant have no newer one. So these must confirm it first, or the error is errUnreached.
+func (k *Keeper) awaitViews(ctx context.Context, r revocation) error {
+	expiry, unreached := r.at.Add(ViewTTL), r.tenants
+	if r.ask && k.host != nil {
+		var allKnow bool
+		if allKnow, expiry, unreached = k.askWhoKnows(ctx, r); allKnow {
+			k.noteUnreached(r.tenants, nil)
+			return nil
 		}
 	}
-	return true
+	k.noteUnreached(r.tenants, unreached)
+	if wait := time.Until(expiry); wait > 0 && !(sched.RealTime{}).Sleep(ctx, wait) {
+		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
+			kv.ErrUncertain, ViewTTL)
+	}
+	if len(unreached) > 0 {
+		return kv.Because(errUnreached, "the change is made, but most nodes of the tenant in "+
+			"shard %v don't answer. Until they learn of it, they may renew leases as before; see "+
+			"miruvor status", unreached[0])
+	}
+	return nil
+}
+
+// askWhoKnows asks until all nodes confirm a revocation, or older views have expired. It returns
+// when that is, and the tenants most of whose nodes have not confirmed it.
+func (k *Keeper) askWhoKnows(
+	ctx context.Context, r revocation,
+) (allKnow bool, expiry time.Time, unreached []kv.ShardID) {
+	expiry, unreached = r.at.Add(ViewTTL), slices.Clone(r.tenants)
+	deadline := expiry
+	if len(unreached) > 0 {
+		deadline = time.Now().Add(k.policy.Timers.Beyond(ViewTTL))
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	isMapCurrent := ctx.Err() == nil && k.host.RefreshMap(ctx) == nil // a node may have just joined
+	knows := map[kv.NodeID]bool{}
+	for pause := askPause; ctx.Err() == nil; pause += askPause {
+		if k.askVersion(ctx, r.version, knows) && isMapCurrent {
+			return true, expiry, nil
+		}
+		unreached = slices.DeleteFunc(unreached, func(shard kv.ShardID) bool {
+			isReached := k.holdsForMost(shard, func(node kv.NodeID) bool { return knows[node] })
+			if isReached {
+				expiry = time.Now().Add(ViewTTL)
+			}
+			return isReached
+		})
+		sched.RealTime{}.Sleep(ctx, pause)
+	}
+	return false, expiry, unreached
+}
+
+// askVersion adds the nodes that have a version of the tables, and reports whether all do.
+func (k *Keeper) askVersion(ctx context.Context, version uint64, knows map[kv.NodeID]bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Beyond(pollInterval))
+	defer cancel()
+	all := true
+	for _, a := range k.host.AskAll(ctx, viewTopic, binary.AppendUvarint(nil, version)) {
+		knows[a.Node] = knows[a.Node] || len(a.Data) > 0
+		all = all && knows[a.Node]
+	}
+	return all
+}
+
+// holdsForMost reports whether a condition holds for a majority of a shard's nodes, or the shard
+// is gone.
+func (k *Keeper) holdsForMost(shard kv.ShardID, holds func(kv.NodeID) bool) bool {
+	s := k.shardMap().Shard(shard)
+	if s == nil || len(s.Nodes) == 0 {
+		return true
+	}
+	others := slices.DeleteFunc(slices.Clone(s.Nodes), holds)
+	return 2*len(others) < len(s.Nodes)
+}
+
+// noteUnreached records which of some tenants have not confirmed a revocation, so that repeating
+// its command fails too.
+func (k *Keeper) noteUnreached(asked, unreached []kv.ShardID) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	wasAsked := func(shard kv.ShardID) bool { return slices.Contains(asked, shard) }
+	k.unreached = append(slices.DeleteFunc(k.unreached, wasAsked), unreached...)
+}
+
+func (k *Keeper) unreachedTenants() []kv.ShardID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Clone(k.unreached)
 }

@@ -269,15 +269,6 @@ func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, er
 	})
 }
 
-// renewsByLastView reports whether the view has expired, and knows the caller as a tenant's user.
-func (k *Keeper) renewsByLastView(ctx context.Context) bool {
-	if k.latest().isFresh() {
-		return false
-	}
-	_, isInTenant := k.Home(ctx)
-	return isInTenant
-}
-
 // LeaseTimeToLive implements kv.Store. It needs a user, and permission to read the keys if
 // they are asked for.
 func (g *Guard) LeaseTimeToLive(

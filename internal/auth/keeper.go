@@ -49,6 +49,8 @@ type Keeper struct {
 	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
 	failure atomic.Pointer[error]
+	// wasConfirmed is set once a fetch has succeeded.
+	wasConfirmed atomic.Bool
 	// fetches counts the fetches started.
 	fetches atomic.Uint64
 	// firstFetchDone is closed after the first fetch, successful or not.
@@ -66,6 +68,10 @@ type Keeper struct {
 	mu sync.Mutex
 	// watches are notified of changes.
 	watches map[*guardedWatches]struct{}
+	// comparedAt has the last time at which a node had no tables that this one lacks.
+	comparedAt map[kv.NodeID]time.Time
+	// unreached are the tenants that may not know of a revocation through this node.
+	unreached []kv.ShardID
 }
 
 // NewKeeper starts polling the users and roles. The caller has to call Close.
@@ -76,7 +82,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, fetchesMax),
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
 		retrying: make(chan struct{}, 1), installing: make(chan struct{}, 1),
-		renewals: renewals{due: expiries{}},
+		renewals: renewals{due: expiries{}}, comparedAt: map[kv.NodeID]time.Time{},
 	}
 	if r, ok := records.LocalRecord(kv.RecordTokens); ok {
 		k.renewals.install(r)
@@ -186,7 +192,9 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	select {
 	case k.installing <- struct{}{}:
 		defer func() { <-k.installing }()
-		return k.confirm(r, begun, number)
+		v, err := k.confirm(r, begun, number)
+		k.wasConfirmed.CompareAndSwap(false, err == nil)
+		return v, err
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}

@@ -7,50 +7,94 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
-// enabledTopic asks a node for its tables, if they are newer than a version and have authentication
-// enabled. The answer is their version and their record.
+// enabledTopic asks a node for its tables. The first byte of the answer is 1 if the system shard
+// has confirmed any to this process: a restart forgets the others. Their version and their record
+// follow, if they are newer than the version in the query, and have authentication enabled.
 const enabledTopic = "users-enabled"
 
 func (k *Keeper) answerEnabled(query []byte) []byte {
+	answer := []byte{0}
+	if k.wasConfirmed.Load() {
+		answer[0] = 1
+	}
 	version, _ := binary.Uvarint(query)
 	v := k.known.Load()
 	if v == nil || !v.tables.Enabled || v.version <= version {
-		return nil
+		return answer
 	}
 	data, err := json.Marshal(&v.record)
 	if err != nil {
 		return nil
 	}
-	return append(binary.AppendUvarint(nil, v.version), data...)
+	return append(binary.AppendUvarint(answer, v.version), data...)
 }
 
 // askPeers is for a node that can't reach the system shard. Other shards may still send it new keys
 // and renew leases, and a view without authentication does not expire. So it asks the nodes that it
 // does reach for newer tables. These are not confirmed, and allow only what an expired view does.
 func (k *Keeper) askPeers(ctx context.Context) {
-	v := k.known.Load()
+	v, began := k.known.Load(), time.Now()
 	if k.host == nil || v == nil {
 		return
 	}
 	for _, a := range k.host.AskAll(ctx, enabledTopic, binary.AppendUvarint(nil, v.version)) {
-		version, n := binary.Uvarint(a.Data)
-		if n <= 0 {
+		if len(a.Data) == 0 {
 			continue
 		}
-		next, err := k.newView(kv.Record{Version: version, Data: a.Data[n:]})
-		if err != nil {
+		if err := k.installNewer(a.Data[1:]); err != nil {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
-			continue
+		} else if a.Data[0] == 1 {
+			k.mu.Lock()
+			k.comparedAt[a.Node] = later(k.comparedAt[a.Node], began)
+			k.mu.Unlock()
 		}
-		next.since = time.Now()
-		k.installing <- struct{}{}
-		if version > k.known.Load().version {
-			k.install(next)
-		}
-		<-k.installing
 	}
+}
+
+func (k *Keeper) installNewer(answer []byte) error {
+	version, n := binary.Uvarint(answer)
+	if n <= 0 {
+		return nil
+	}
+	next, err := k.newView(kv.Record{Version: version, Data: answer[n:]})
+	if err != nil {
+		return err
+	}
+	next.since = time.Now()
+	k.installing <- struct{}{}
+	defer func() { <-k.installing }()
+	if version > k.known.Load().version {
+		k.install(next)
+	}
+	return nil
+}
+
+// renewsByLastView reports whether the view has expired, and may still allow a renewal: the caller
+// is a tenant's user, and most nodes of that tenant have just had no newer tables. awaitViews is
+// the other half of that rule. It waits for their answers: they are asked only after a failed poll.
+func (k *Keeper) renewsByLastView(ctx context.Context) bool {
+	if k.latest().isFresh() || !k.HasTenants() {
+		return false
+	}
+	home, _ := k.AsNodeInTenant(ctx)
+	shard := BoundShard(home)
+	isCompared := func(node kv.NodeID) bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return time.Since(k.comparedAt[node]) < ViewTTL
+	}
+	for began := time.Now(); shard.IsTenant() && !k.latest().isFresh(); {
+		if k.holdsForMost(shard, isCompared) {
+			return true
+		}
+		if time.Since(began) > newestTimeout || !(sched.RealTime{}).Sleep(ctx, retryInterval) {
+			break
+		}
+	}
+	return false
 }
 
 // noteAuth lets the next start know whether authentication was enabled.

@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/tenancy"
@@ -101,7 +102,13 @@ func (k *Keeper) DeleteTenant(ctx context.Context, name string) (err error) {
 		}
 		return err
 	}
-	dismiss := func() error { return k.change(ctx, leaveTenant(&t), a.auditEntry) }
+	dismiss := func() error {
+		err := k.change(ctx, leaveTenant(&t), a.auditEntry)
+		if errors.Is(err, errUnreached) { // its leases go with it
+			return nil
+		}
+		return err
+	}
 	return k.tenants.Delete(ctx, &t, dismiss)
 }
 

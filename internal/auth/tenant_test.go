@@ -20,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // hostCluster is a cluster that can have tenants. The node here has the faults of mortal.
@@ -34,6 +35,9 @@ type mortalHost struct {
 	*fakehost.Host
 	steps  atomic.Int64
 	cutOff atomic.Bool
+	// apart makes it hear no other node, and no other node hear it.
+	apart atomic.Bool
+	own   fakehost.Host
 	// A leaderless first tenant takes no fence, and an upgrading cluster has no catalog.
 	leaderless, upgrading atomic.Bool
 }
@@ -62,6 +66,23 @@ func (m *mortalHost) Record(
 		return kv.Record{}, kv.ErrNoLeader
 	}
 	return m.Host.Record(ctx, name, known)
+}
+
+func (m *mortalHost) Answer(topic string, f func([]byte) []byte) {
+	m.Host.Answer(topic, func(query []byte) []byte {
+		if m.apart.Load() {
+			return nil
+		}
+		return f(query)
+	})
+	m.own.Answer(topic, f)
+}
+
+func (m *mortalHost) AskAll(ctx context.Context, topic string, query []byte) []meter.Answer {
+	if m.apart.Load() {
+		return m.own.AskAll(ctx, topic, query)
+	}
+	return m.Host.AskAll(ctx, topic, query)
 }
 
 func (m *mortalHost) ReplaceRecord(

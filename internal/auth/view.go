@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"hash/crc32"
+	"slices"
 	"sync"
 	"time"
 
@@ -104,18 +105,23 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	return caller{User: u}, err
 }
 
-// narrows reports whether a change revokes anyone's access, or sends calls to another shard.
-func narrows(before, after *Tables) bool {
+// narrowing reports whether a change revokes anyone's access, or sends calls to another shard. It
+// also returns the tenants of such users.
+func narrowing(before, after *Tables) (narrows bool, tenants []kv.ShardID) {
 	if !after.Enabled || !before.Enabled {
-		return after.Enabled
+		return after.Enabled, nil
 	}
 	for i := range before.Users {
 		u := &before.Users[i]
 		now, err := after.User(u.Name)
-		if err != nil || !bytes.Equal(now.PasswordHash, u.PasswordHash) || now.Tenant != u.Tenant ||
-			!rightsOf(after, &now).include(rightsOf(before, u)) {
-			return true
+		if err == nil && bytes.Equal(now.PasswordHash, u.PasswordHash) && now.Tenant == u.Tenant &&
+			rightsOf(after, &now).include(rightsOf(before, u)) {
+			continue
+		}
+		narrows = true
+		if t, err := after.Tenant(u.Tenant); err == nil && !slices.Contains(tenants, t.Shard) {
+			tenants = append(tenants, t.Shard)
 		}
 	}
-	return false
+	return narrows, tenants
 }

@@ -133,8 +133,8 @@ func (h *Host) Answer(topic string, f func([]byte) []byte) {
 func (h *Host) AskAll(_ context.Context, topic string, query []byte) (all []meter.Answer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range h.answers[topic] {
-		all = append(all, meter.Answer{Data: f(query)})
+	for i, f := range h.answers[topic] {
+		all = append(all, meter.Answer{Node: kv.NodeID(i + 1), Data: f(query)})
 	}
 	return all
 }

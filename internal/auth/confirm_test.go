@@ -1,0 +1,69 @@
+package auth_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// cutOffWithLease gives alice a tenant on one node, and a lease. Then it cuts node 1 off from all
+// others, and returns a function that renews the lease there.
+func (h *hostCluster) cutOffWithLease(on kv.NodeID) (renew func() error) {
+	h.is(h.create(h.there, auth.NewTenant{Name: "t", Users: []string{"alice"}}), nil)
+	h.is(h.host.ChangeMap(h.t.Context(), func(m *placement.Map) (placement.Map, error) {
+		next := *m
+		next.Tenants = []placement.Shard{m.Tenants[0]}
+		next.Tenants[0].Nodes = []kv.NodeID{on}
+		return next, nil
+	}), nil)
+	lease, err := h.here.LeaseGrant(h.by("alice"), kv.LeaseGrantRequest{TTL: 3600})
+	h.is(err, nil)
+	h.mortal.cutOff.Store(true)
+	h.mortal.apart.Store(true)
+	<-time.After(2 * auth.ViewTTL)
+	return func() error {
+		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
+		defer cancel()
+		_, err := h.here.LeaseKeepAlive(ctx, lease.ID)
+		return err
+	}
+}
+
+// Behind a partition, a tenant with its majority renews leases. So a revocation can't succeed.
+func TestRevocationNeedsTheTenantsMajority(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		renew := h.cutOffWithLease(1)
+		h.is(renew(), nil)
+		h.is(h.there.Change(h.by("root"), auth.DeleteUser("alice")), kv.ErrUncertain)
+		h.is(h.there.Change(h.by("root"), auth.All()), kv.ErrUncertain)
+		h.mortal.apart.Store(false)
+		h.is(h.there.Change(h.by("root"), auth.All()), nil)
+		if renew() == nil {
+			t.Error("a deleted user renews a lease")
+		}
+	})
+}
+
+func TestNoRenewalWithoutTheTenantsMajority(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		renew := h.cutOffWithLease(2)
+		h.mortal.apart.Store(false)
+		h.is(renew(), nil)
+		h.mortal.apart.Store(true)
+		h.is(h.there.Change(h.by("root"), auth.DeleteUser("alice")), nil)
+		if renew() == nil {
+			t.Error("a deleted user renews a lease")
+		}
+	})
+}
+
+func TestUnreachedTenantCanBeDeleted(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.cutOffWithLease(1)
+		h.is(h.there.DeleteTenant(h.by("root"), "t"), nil)
+	})
+}
