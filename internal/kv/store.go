@@ -100,6 +100,8 @@ type Status struct {
 	Storage StorageStatus `json:"storage"`
 	// Alarms are the alarms known to the node.
 	Alarms []Alarm `json:"alarms,omitempty"`
+	// PartlyFull is true if some shard or tenant takes puts in spite of the alarms for space.
+	PartlyFull bool `json:"-"`
 	// Findings are the faults of all nodes, as this one knows them.
 	Findings []Finding `json:"findings,omitempty"`
 	// Certificates say when the node's certificates expire.

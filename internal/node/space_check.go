@@ -38,6 +38,21 @@ func (r *resources) isStoppedBy(shard kv.ShardID, full kv.NodeID) bool {
 	return !shard.IsTenant() && !slices.ContainsFunc(r.nodes(), isFull)
 }
 
+// isPartlyFull is kv.Status.PartlyFull.
+func (r *resources) isPartlyFull(m *placement.Map) bool {
+	var full []kv.NodeID
+	for _, a := range r.alarms() {
+		if a.Kind == kv.AlarmNoSpace {
+			full = append(full, a.Node)
+		}
+	}
+	takesPuts := func(s placement.Shard) bool {
+		return !slices.ContainsFunc(full, func(n kv.NodeID) bool { return r.isStoppedBy(s.ID, n) })
+	}
+	return len(full) > 0 &&
+		(slices.ContainsFunc(m.Shards, takesPuts) || slices.ContainsFunc(m.Tenants, takesPuts))
+}
+
 // withFullNodes adds the alarms of the nodes that stop a tenant to its own.
 func (r *resources) withFullNodes(tenant kv.ShardID, own []kv.Alarm) []kv.Alarm {
 	for _, a := range r.alarms() {

@@ -25,6 +25,11 @@ func TestFullNodeStopsOnlyItsShards(t *testing.T) {
 				t.Errorf("with %v, a put on %v: %v", full, m.Shard(shard).Nodes, err)
 			}
 		}
+		stopsAll := slices.Contains(m.Shard(id).Nodes, full.Node) &&
+			slices.Contains(m.Shards[0].Nodes, full.Node)
+		if st, err := n.Status(t.Context()); err != nil || st.PartlyFull == stopsAll {
+			t.Errorf("with %v, partly full is %t, %v", full, st.PartlyFull, err)
+		}
 		seen, err := tenant.Alarms(t.Context())
 		if slices.Contains(seen, full) != slices.Contains(m.Shard(id).Nodes, full.Node) {
 			t.Errorf("with %v, a tenant on %v sees %v, %v", full, m.Shard(id).Nodes, seen, err)

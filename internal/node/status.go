@@ -29,7 +29,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
 		Tenants: m.TenantsStatus(n.isRunning),
 	}
-	st.Revision = n.answered.Get()
+	st.Revision, st.PartlyFull = n.answered.Get(), n.isPartlyFull(m)
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
 	st.Storage.SetAside = n.comparer.setAsideStatus()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // probe asks as a load balancer does, which has little patience. It is for virtual time.
@@ -80,6 +82,30 @@ func testChecksAfterManyDeletes(t *testing.T) {
 	for _, path := range []string{"/livez", "/readyz", "/health", "/health?serializable=true"} {
 		if got := probe(t, g, path); !strings.HasPrefix(got, "200 ") {
 			t.Errorf("%s: %s", path, got)
+		}
+	}
+}
+
+// A full node fails the check. So do the others, unless some shard still takes puts.
+func TestHealthBesideAFullNode(t *testing.T) { synctest.Test(t, testHealthBesideAFullNode) }
+
+func testHealthBesideAFullNode(t *testing.T) {
+	store, g := newGateway(t)
+	self := store.Standing().Node
+	for _, c := range []struct {
+		full   kv.NodeID
+		partly bool
+		want   string
+	}{{self + 1, true, "200 "}, {self + 1, false, "503 "}, {self, true, "503 "}} {
+		alarm := kv.Alarm{Node: c.full, Kind: kv.AlarmNoSpace}
+		if _, err := store.RaiseAlarm(t.Context(), alarm); err != nil {
+			t.Fatal(err)
+		}
+		store.mu.Lock()
+		store.partlyFull = c.partly
+		store.mu.Unlock()
+		if got := probe(t, g, "/health"); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

@@ -59,7 +59,10 @@ func (c *checker) problem(ctx context.Context, excluded []string, serializable b
 		return "RANGE ERROR:" + err.Error()
 	}
 	for _, alarm := range status.Alarms {
-		if name := pb.AlarmType(alarm.Kind).String(); !slices.Contains(excluded, name) {
+		// A load balancer must keep the other nodes for those that can still write.
+		isOthers := alarm.Kind == kv.AlarmNoSpace && status.PartlyFull && alarm.Node != status.Node
+		name := pb.AlarmType(alarm.Kind).String()
+		if !slices.Contains(excluded, name) && !isOthers {
 			return "ALARM " + name
 		}
 	}

@@ -43,6 +43,7 @@ type ailing struct {
 	// slowRanges says that only single keys are read in time: many were deleted.
 	slowRanges bool
 	joining    bool
+	partlyFull bool
 }
 
 // Status implements kv.Store.
@@ -51,7 +52,7 @@ func (a *ailing) Status(ctx context.Context) (kv.Status, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	status.Waiting, status.Ready = a.waiting, a.waiting == ""
-	status.Joining = a.joining
+	status.Joining, status.PartlyFull = a.joining, a.partlyFull
 	if a.copyless {
 		status.Shards = nil
 	} else if a.apart {
