@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -101,7 +102,12 @@ func sumTicks(fields ...[]byte) (time.Duration, error) {
 
 // DiskBytes is what the data of all members takes on disk, in bytes. Their logs of the last
 // writes don't count: they are as large however much is stored.
-func (c *Cluster) DiskBytes() (int64, error) {
+func (c *Cluster) DiskBytes() (int64, error) { return c.bytesWithout("log", "wal") }
+
+// DirectoryBytes is DiskBytes with the logs.
+func (c *Cluster) DirectoryBytes() (int64, error) { return c.bytesWithout() }
+
+func (c *Cluster) bytesWithout(folders ...string) (int64, error) {
 	sum := int64(0)
 	for _, m := range c.members {
 		err := filepath.WalkDir(m.Dir, func(_ string, e fs.DirEntry, err error) error {
@@ -110,7 +116,7 @@ func (c *Cluster) DiskBytes() (int64, error) {
 				return nil // gone meanwhile
 			case err != nil:
 				return err
-			case e.IsDir() && (e.Name() == "log" || e.Name() == "wal"):
+			case e.IsDir() && slices.Contains(folders, e.Name()):
 				return filepath.SkipDir
 			case e.IsDir():
 				return nil

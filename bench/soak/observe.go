@@ -25,7 +25,7 @@ var levels = []struct {
 	{"memory, MiB", "process_resident_memory_bytes", 1 << 20, 100},
 	{"goroutines", "go_goroutines", 1, 500},
 	{"open files", "process_open_fds", 1, 100},
-	{"data of all nodes, MiB", diskBytes, 1 << 20, 500},
+	{"disk of all nodes, MiB", diskBytes, 1 << 20, 500},
 }
 
 const diskBytes = "disk"
@@ -77,7 +77,7 @@ func (s *soak) sample(ctx context.Context) (sample, error) {
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	disk, failed := s.cluster.DiskBytes()
+	disk, failed := s.cluster.DirectoryBytes()
 	found := sample{diskBytes: float64(disk)}
 	for line := range strings.Lines(string(text)) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
