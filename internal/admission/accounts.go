@@ -20,6 +20,8 @@ type Account struct {
 	// reportAt is the ledger's age from which on its activity is reported again.
 	reportAt        atomic.Int64
 	requests, bytes bucket
+	// parts has its requests in flight, by port.
+	parts [ports]parts
 	// responses has the average size of its last responses, by kind.
 	responses [kinds]atomic.Int64
 	// conns counts the connections that count for it.
@@ -97,6 +99,12 @@ func AccountOf(ctx context.Context) *Account {
 }
 
 func (a *Account) weight() int64 { return max(a.share.Load().Weight, 1) }
+
+// inFlight returns the number of its reads and writes, and the bytes of the latter.
+func (a *Account) inFlight() (requests, written int64) {
+	reads, writes := &a.parts[readPort], &a.parts[writePort]
+	return reads.requests.amount.Load() + writes.requests.amount.Load(), writes.bytes.amount.Load()
+}
 
 // refuse counts a refusal for a limit, and returns its error. The text follows the account's name.
 func (a *Account) refuse(limit, format string, args ...any) error {

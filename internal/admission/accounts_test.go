@@ -63,7 +63,7 @@ func TestFullPortAdmitsOthersUpToTheirPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for bytes, limit := range map[int]int{0: 5000, 1 << 20: 32} {
 			a, b := newTestAccounts(kv.Share{Weight: 3}, kv.Share{})
-			p := NewPort(WriteBytes, time.Second, time.Now)
+			_, p := a.ledger.PortLimiters()
 			fill := func(a *Account) (n int) {
 				for p.Admit(a, nil, bytes) != nil {
 					n++

@@ -21,13 +21,34 @@ func (l *Ledger) Range(
 	ctx context.Context, req *kv.RangeRequest, read func() (kv.RangeResponse, error),
 ) (resp kv.RangeResponse, h *Hold, err error) {
 	kind := KindOf(req)
-	if need := expected(ctx, kind); kind == Get && need > shortMemory {
-		h = l.Open(ctx, Answers)
-		h.Try(need) // a guess must not make a short one wait
-	} else if h, err = l.reserve(ctx, need); err != nil {
+	if need := expected(ctx, kind); kind != Get || need <= shortMemory {
+		h, err = l.reserve(ctx, need)
+	} else if h = l.Open(ctx, Answers); !h.Try(need) {
+		read = l.asGuess(ctx, read)
+	}
+	if err != nil {
 		return resp, nil, err
 	}
 	return answer(ctx, l, h, kind, read, func(r kv.RangeResponse) int64 { return memoryOf(r.KVs) })
+}
+
+// asGuess is for a get that may be long, and finds no memory. It must not wait for any, since it
+// may be short. So it is read to learn its length, but only a few of a caller at a time.
+func (l *Ledger) asGuess(
+	ctx context.Context, read func() (kv.RangeResponse, error),
+) func() (kv.RangeResponse, error) {
+	isFirst := true
+	return func() (kv.RangeResponse, error) {
+		if isFirst {
+			isFirst = false
+			guess, err := l.awaitForAnswer(ctx, Guesses, 1)
+			if err != nil {
+				return kv.RangeResponse{}, err
+			}
+			defer guess.Release()
+		}
+		return read()
+	}
 }
 
 // Txn is Range for a transaction. One that may write runs only once. If its answer is much longer
@@ -92,8 +113,11 @@ func (l *Ledger) reserve(ctx context.Context, need int64) (*Hold, error) {
 	if need <= shortMemory {
 		return nil, nil
 	}
-	h := l.Open(ctx, Answers)
-	if h.Try(need) {
+	return l.awaitForAnswer(ctx, Answers, need)
+}
+
+func (l *Ledger) awaitForAnswer(ctx context.Context, r Resource, n int64) (*Hold, error) {
+	if h := l.Open(ctx, r); h.Try(n) {
 		return h, nil
 	}
 	if l.cfg.Waited != nil {
@@ -102,7 +126,7 @@ func (l *Ledger) reserve(ctx context.Context, need int64) (*Hold, error) {
 	wait := waitBudget(ctx, ListWaitTimeouts*l.cfg.RequestTimeout)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return l.Await(ctx, Answers, min(need, l.Size(Answers)/2))
+	return l.Await(ctx, r, min(n, l.Size(r)/2))
 }
 
 // expected returns the memory for a connection's next answer.

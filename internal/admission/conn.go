@@ -47,8 +47,9 @@ type Conn struct {
 	owner  atomic.Pointer[Account]
 	// called is set by each call, and cleared by each tick.
 	called atomic.Bool
-	// requests counts those that ports have admitted, while callers take turns.
+	// requests counts those that ports have admitted. tickets has the last one of each port.
 	requests atomic.Int64
+	tickets  [ports]atomic.Pointer[Ticket]
 	reportAt atomic.Int64
 	// answers has the memory that its next answer probably needs, by kind.
 	answers [kinds]atomic.Int64

@@ -78,7 +78,8 @@ func TestMakeRoom(t *testing.T) {
 // One connection fills the port and the queue. Another of the same address is served soon.
 func TestConnsOfOneGuestTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, p := NewLedger(Config{}), NewPort(WriteBytes, time.Second, time.Now)
+		l := NewLedger(Config{})
+		_, p := l.PortLimiters()
 		loud, _ := dial(t, l, "a:1")
 		quiet, _ := dial(t, l, "a:2")
 		a := AccountOf(loud)

@@ -19,7 +19,7 @@
 // instead of being refused. Invariants:
 //
 //  1. The amount in flight exceeds the limit by at most one request, plus what was added
-//     with Charge, plus a Port's overtaken requests (up to Bounds.Max), plus those of
+//     with Charge, plus a port's overtaken requests (up to Bounds.Max), plus those of
 //     accounts that hold less than their part (up to twice that).
 //  2. The limit stays between Bounds.Min and Max, but falls to Stalled while throughput
 //     is zero. While less than half of it is used, it returns to Default.
@@ -29,10 +29,10 @@
 // thousand small requests, but not a gigabyte of values. A Bulk queues large transactions
 // behind a Limiter for their keys.
 //
-// Each call of a client has an Account (decision 52). At a Port it has a part of each limit. Before
-// the limiter of a shard it waits for its rates and its Turn.
-//
-// Limiters bound latency. The Ledger bounds what callers hold for as long as they like: memory for
-// answers and events, streams, connections and leases (decision 63). resource.go lists these, and
-// book.go has the one rule for all.
+// Each call of a client has an Account (decision 52), and the Ledger records what each holds
+// (decision 63). It has the two ports, at which the reads and the writes of all APIs are limited.
+// An account has a part of each limit, and before the limiter of a shard it waits for its rates and
+// its Turn. The Ledger also bounds what callers hold for as long as they like: memory for messages,
+// answers and events, streams, connections and leases. resource.go lists these, and book.go has
+// the one rule for all.
 package admission

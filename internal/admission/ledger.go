@@ -14,6 +14,8 @@ import (
 type Config struct {
 	// RequestTimeout bounds the waits of requests; 0 is 5 s.
 	RequestTimeout time.Duration
+	// BurstBytes is the memory for a burst of writes, if above the default of WriteBytes.
+	BurstBytes int64
 	// Now must be safe for concurrent use; nil is time.Now.
 	Now func() time.Time
 	// Log gets the refusals.
@@ -27,6 +29,7 @@ type Config struct {
 type Ledger struct {
 	cfg      Config
 	began    time.Time
+	ports    [ports]*port
 	queue    fairQueue
 	activity activity
 	metrics  shareMetrics
@@ -52,6 +55,8 @@ func NewLedger(cfg Config) *Ledger {
 		cfg: cfg, began: cfg.Now(), guests: map[string]*Account{}, conns: map[ConnID]*Conn{},
 		queue: fairQueue{now: cfg.Now, window: costWindow{size: windowDefault}},
 	}
+	l.ports[readPort] = newPort(readPort, ReadBytes, &cfg)
+	l.ports[writePort] = newPort(writePort, portWriteBytes(cfg.BurstBytes), &cfg)
 	l.activity.names = make(chan string, 2)
 	l.metrics.init()
 	l.own = l.newAccount("this node")
@@ -193,21 +198,30 @@ func (h *Hold) refuse() error {
 func (l *Ledger) Holders() []kv.Holder {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	seen, all := map[*Account]bool{}, []kv.Holder(nil)
+	accounts := map[*Account]bool{}
 	for r := range l.books {
 		for a := range l.books[r].held {
-			if !seen[a] {
-				seen[a], all = true, append(all, l.holder(a))
-			}
+			accounts[a] = true
 		}
+	}
+	for _, a := range l.users { // whose connection may count for another
+		if requests, _ := a.inFlight(); requests > 0 {
+			accounts[a] = true
+		}
+	}
+	var all []kv.Holder
+	for a := range accounts {
+		all = append(all, l.holder(a))
 	}
 	return all
 }
 
 func (l *Ledger) holder(a *Account) kv.Holder {
 	held := func(r Resource) int64 { return l.books[r].held[a] }
+	requests, written := a.inFlight()
 	h := kv.Holder{
-		Name: a.name, AnswerBytes: held(Answers) + held(LongAnswers), EventBytes: held(Events),
+		Name: a.name, Requests: requests, RequestBytes: written + held(Messages),
+		AnswerBytes: held(Answers) + held(LongAnswers), EventBytes: held(Events),
 		Connections: held(Connections) + held(guestConnections),
 		Streams:     held(Streams) + held(Calls),
 		Watches:     held(Watches), Leases: held(Leases), PasswordChecks: held(PasswordChecks),

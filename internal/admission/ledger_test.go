@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -156,5 +158,72 @@ func TestWhichRangesWait(t *testing.T) {
 	}
 	if Waits(kv.WithContinuation(list), all) || Waits(list, &kv.RangeRequest{Limit: 1}) {
 		t.Error("the rest of a list waits, or a short range")
+	}
+}
+
+// Gets that may be long don't wait for memory, but only a few are read without it.
+func TestFewGetsAreReadWithoutMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := sized(Answers, 10<<20)
+		ctx, _ := dial(t, l, "a:1")
+		ConnOf(ctx).answers[Get].Store(2 << 20)
+		l.Open(ctx, Answers).Set(8 << 20)
+		var reading atomic.Int64
+		var gets sync.WaitGroup
+		gate := make(chan struct{})
+		for range 100 {
+			gets.Go(func() {
+				req := kv.RangeRequest{Range: kv.PointRange([]byte("a"))}
+				_, _, err := l.Range(ctx, &req, func() (kv.RangeResponse, error) {
+					reading.Add(1)
+					<-gate
+					return kv.RangeResponse{}, nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if synctest.Wait(); reading.Load() != rules[Guesses].callerMax {
+			t.Errorf("%d are read", reading.Load())
+		}
+		close(gate)
+		gets.Wait()
+	})
+}
+
+func TestUnreadStreamCountsWhatItShared(t *testing.T) {
+	l := NewLedger(Config{})
+	u := l.NewUnread(t.Context())
+	const bytes, reserved = 1 << 20, 1 << 10
+	u.Reserve(2 * reserved)
+	u.Sending(bytes, reserved)
+	for _, want := range []int64{0, 0, 2 * bytes} {
+		if u.Tick(func() int { return bytes - reserved }); l.books[Events].total != want {
+			t.Errorf("it holds %d, not %d", l.books[Events].total, want)
+		}
+	}
+	if u.Sending(bytes, reserved); l.books[Events].total != 0 {
+		t.Errorf("once it is read, it holds %d", l.books[Events].total)
+	}
+}
+
+// The APIs have one limit, and the ledger shows who fills it.
+func TestAPIsShareAPort(t *testing.T) {
+	l := NewLedger(Config{})
+	ctx, _ := dial(t, l, "a:1")
+	_, first := l.PortLimiters()
+	_, second := l.PortLimiters()
+	for first.Admit(AccountOf(ctx), ConnOf(ctx), 1<<20) != nil {
+	}
+	if second.Admit(AccountOf(ctx), ConnOf(ctx), 1<<20) != nil {
+		t.Error("the second API has more room")
+	}
+	if requests, bytes := second.Stats(); requests.Refused != 1 || bytes.Live != 0 {
+		t.Errorf("the second API has %+v and %+v", requests, bytes)
+	}
+	want := kv.Holder{Name: "address a", Requests: 32, RequestBytes: 32 << 20, Connections: 1}
+	if got := l.Holders(); !slices.Equal(got, []kv.Holder{want}) {
+		t.Errorf("the holders are %+v", got)
 	}
 }

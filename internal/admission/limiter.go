@@ -38,7 +38,7 @@ type Limiter struct {
 	now    func() time.Time
 
 	inFlight, limit atomic.Int64
-	// overtaken is the part of inFlight that later requests have overtaken. See Port,
+	// overtaken is the part of inFlight that later requests have overtaken. See port,
 	// which maintains both fields.
 	overtaken  atomic.Int64
 	overloaded atomic.Bool
@@ -46,8 +46,8 @@ type Limiter struct {
 	done, failed, refused, refusedTotal atomic.Int64
 	events                              atomic.Uint32
 	queue                               queue
-	// holders is maintained by a Port.
-	holders holdings
+	// weights is the sum over the accounts that have a part of a port's limiter.
+	weights atomic.Int64
 
 	// windowLock guards the fields below. stalledFor is how long throughput had been zero
 	// before this window.

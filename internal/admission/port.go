@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Port limits reads or writes at the client port, before they are routed to shards.
+// port limits reads or writes at the client port, before they are routed to shards.
 //
 // A request is overtaken once a request that arrived about two latency targets later has
 // been served. It is then stuck on an unavailable shard, a lock or its client, not on
@@ -16,15 +16,17 @@ import (
 // Requests are also overtaken under overload, because queues differ in length, but those
 // are eventually served. While that is frequent, overtaken requests count against the
 // limit as usual.
-type Port struct {
+type port struct {
+	// index is its place in the ledger.
+	index   int
 	limiter *RequestLimiter
-	latest  atomic.Pointer[Arrivals]
+	latest  atomic.Pointer[cohort]
 	// served counts the requests served since latest began, servedLate the overtaken among them.
 	served, servedLate atomic.Int64
 
 	mu sync.Mutex
-	// pending are the Arrivals that were not overtaken, the oldest first.
-	pending []*Arrivals
+	// pending are the cohorts that were not overtaken, the oldest first.
+	pending []*cohort
 	// Before overloadedUntil, overtaken requests count against the limit.
 	overloadedUntil time.Time
 }
@@ -36,22 +38,30 @@ const (
 	overloadTargets = 4
 )
 
-// NewPort returns a Port with a latency target. now must be safe for concurrent use.
-func NewPort(bytes Bounds, target time.Duration, now func() time.Time) *Port {
+// The ledger has a port for reads and one for writes, so that a flood of one kind does not block
+// the other.
+const (
+	readPort = iota
+	writePort
+	ports
+)
+
+// portTargetDivisor sets a port's latency target: the request timeout divided by it.
+const portTargetDivisor = 10
+
+func newPort(index int, bytes Bounds, cfg *Config) *port {
+	target := cfg.RequestTimeout / portTargetDivisor
 	// Don't lower the limit on a stall: all requests may be for one shard, whose own
 	// limiter refuses them.
 	requests := RequestBounds
 	requests.Stalled, bytes.Stalled = requests.Default, bytes.Default
-	return &Port{limiter: &RequestLimiter{
-		Requests: New(requests, target, now), Bytes: New(bytes, target, now),
+	return &port{index: index, limiter: &RequestLimiter{
+		Requests: New(requests, target, cfg.Now), Bytes: New(bytes, target, cfg.Now),
 	}}
 }
 
-// Limiter returns the limiter that counts all requests of the port.
-func (p *Port) Limiter() *RequestLimiter { return p.limiter }
-
 // arrivals returns the current cohort, starting a new one when it is due.
-func (p *Port) arrivals() *Arrivals {
+func (p *port) arrivals() *cohort {
 	latest, now := p.latest.Load(), p.limiter.Requests.now()
 	if latest != nil && now.Sub(latest.began) < p.limiter.Requests.target/2 {
 		return latest
@@ -59,12 +69,11 @@ func (p *Port) arrivals() *Arrivals {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.latest.Load() == latest {
-		p.pending = slices.DeleteFunc(p.pending, func(a *Arrivals) bool {
+		p.pending = slices.DeleteFunc(p.pending, func(a *cohort) bool {
 			return a != latest && a.requests.Load() == 0
 		})
 		p.noteOverload(now)
-		next := &Arrivals{port: p, began: now}
-		next.anonymous.cohort = next
+		next := &cohort{port: p, began: now}
 		p.pending = append(p.pending, next)
 		p.latest.Store(next)
 	}
@@ -72,7 +81,7 @@ func (p *Port) arrivals() *Arrivals {
 }
 
 // noteOverload updates whether the port counts as overloaded. p.mu is held.
-func (p *Port) noteOverload(now time.Time) {
+func (p *port) noteOverload(now time.Time) {
 	if p.servedLate.Swap(0)*lateRatio > p.served.Swap(0) {
 		p.overloadedUntil = now.Add(overloadTargets * p.limiter.Requests.target)
 	}
@@ -82,7 +91,7 @@ func (p *Port) noteOverload(now time.Time) {
 }
 
 // overtake marks the requests that arrived long before one that was served.
-func (p *Port) overtake(served *Arrivals) {
+func (p *port) overtake(served *cohort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(p.pending) > 0 && served.began.Sub(p.pending[0].began) >= 2*p.limiter.Requests.target {
@@ -92,17 +101,15 @@ func (p *Port) overtake(served *Arrivals) {
 	}
 }
 
-// Arrivals is a cohort: the requests that a Port admitted within half a latency target.
-type Arrivals struct {
-	port            *Port
+// cohort has the requests that a port admitted within half a latency target.
+type cohort struct {
+	port            *port
 	began           time.Time
 	requests, bytes amount
 	servedAny       atomic.Bool
-	// anonymous is the ticket of all its requests without an account.
-	anonymous Ticket
 }
 
-func (a *Arrivals) noteServed() {
+func (a *cohort) noteServed() {
 	a.port.served.Add(1)
 	if a.requests.Load()&overtaken != 0 {
 		a.port.servedLate.Add(1)

@@ -1,54 +1,34 @@
 package admission
 
-import "sync"
+import "sync/atomic"
 
-// holdings says how much of something each account holds. Its user locks it.
-type holdings struct {
-	sync.Mutex
-	of map[*Account]holding
-	// total and weights are the sums over all holders.
-	total, weights int64
+// part is what an account has in flight in one limiter of a port. Each request changes it, so it
+// needs no lock.
+type part struct {
+	amount atomic.Int64
+	// weight is what it adds to Limiter.weights: that of the account, while amount is not 0.
+	weight atomic.Int64
 }
 
-type holding struct{ amount, weight int64 }
+// parts are those of an account at one port.
+type parts struct{ requests, bytes part }
 
 // add adds n, which may be negative.
-func (h *holdings) add(a *Account, n int64) {
-	held, known := h.of[a]
-	if known {
-		h.weights -= held.weight
+func (p *part) add(n int64, a *Account, l *Limiter) {
+	var weight int64
+	if p.amount.Add(n) != 0 {
+		weight = a.weight()
 	}
-	h.total += n
-	if held.amount += n; held.amount == 0 {
-		delete(h.of, a)
-		return
-	}
-	if h.of == nil {
-		h.of = map[*Account]holding{}
-	}
-	held.weight = a.weight()
-	h.of[a], h.weights = held, h.weights+held.weight
-}
-
-// hold notes that an account has n units more of a limiter.
-func (l *Limiter) hold(a *Account, n int64) {
-	if a != nil && n != 0 {
-		l.holders.Lock()
-		defer l.holders.Unlock()
-		l.holders.add(a, n)
+	if p.weight.Load() != weight {
+		l.weights.Add(weight - p.weight.Swap(weight))
 	}
 }
 
 // owes reports whether an account holds less than its part of the limit, by the weights of all
 // holders. It is then admitted although others have filled the limiter, up to twice Bounds.Max.
-func (l *Limiter) owes(a *Account) bool {
-	if l.HasRoom(1) || !a.Competes() || l.inFlight.Load() >= 2*l.bounds.Max {
-		return false
-	}
-	l.holders.Lock()
-	defer l.holders.Unlock()
-	held := l.holders.of[a]
-	return held.amount == 0 || held.amount*l.holders.weights < l.limit.Load()*held.weight
+func (l *Limiter) owes(a *Account, held *part) bool {
+	return !l.HasRoom(1) && a.Competes() && l.inFlight.Load() < 2*l.bounds.Max &&
+		held.amount.Load()*l.weights.Load() < l.limit.Load()*a.weight()
 }
 
 // owesConn is owes for a connection with less than half of its part of the account's requests. It

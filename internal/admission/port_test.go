@@ -8,18 +8,23 @@ import (
 	"time"
 )
 
-// portWorld sends requests of one size to a Port in virtual time.
+// portWorld sends requests of one size to a port in virtual time.
 type portWorld struct {
-	port  *Port
+	port  *PortLimiter
 	at    time.Time
 	bytes int
 	// ends has the releases of admitted requests by their time.
 	ends map[time.Time][]func()
 }
 
+func newTestPort(now func() time.Time) *PortLimiter {
+	l := NewLedger(Config{RequestTimeout: portTargetDivisor * target, Now: now})
+	return &PortLimiter{ledger: l, port: newPort(writePort, WriteBytes, &l.cfg)}
+}
+
 func newPortWorld(bytes int) *portWorld {
 	w := &portWorld{at: time.Unix(1, 0), bytes: bytes, ends: map[time.Time][]func(){}}
-	w.port = NewPort(WriteBytes, target, func() time.Time { return w.at })
+	w.port = newTestPort(func() time.Time { return w.at })
 	return w
 }
 
@@ -72,7 +77,7 @@ func TestOvertakenRequestsAreBounded(t *testing.T) {
 		w.send(time.Millisecond, true)
 		w.send(time.Hour, false)
 	})
-	if live, _ := w.port.Limiter().Live(); live != RequestBounds.Max {
+	if live, _ := w.port.Live(); live != RequestBounds.Max {
 		t.Errorf("%d are in progress", live)
 	}
 }
@@ -91,7 +96,7 @@ func TestSlowRequestsCount(t *testing.T) {
 				free = w.at.Add(next)
 			}
 		})
-		if live, _ := w.port.Limiter().Live(); live > RequestBounds.Min {
+		if live, _ := w.port.Live(); live > RequestBounds.Min {
 			t.Errorf("others pass: %t; %d are in progress", othersPass, live)
 		}
 		w.run(20*time.Second, func(ms int) {
@@ -130,7 +135,7 @@ func TestOverloadEndsWhileAllAreRefused(t *testing.T) {
 // Nothing stays counted, however requests end while they are overtaken.
 func TestPortCountsReturnToZero(t *testing.T) {
 	var clock atomic.Int64
-	p := NewPort(WriteBytes, target, func() time.Time {
+	p := newTestPort(func() time.Time {
 		return time.Unix(1, clock.Add(int64(target/20)))
 	})
 	var all sync.WaitGroup
@@ -153,7 +158,7 @@ func TestPortCountsReturnToZero(t *testing.T) {
 		})
 	}
 	all.Wait()
-	for _, l := range []*Limiter{p.limiter.Requests, p.limiter.Bytes} {
+	for _, l := range []*Limiter{p.port.limiter.Requests, p.port.limiter.Bytes} {
 		if live, overtaken := l.inFlight.Load(), l.overtaken.Load(); live != 0 || overtaken != 0 {
 			t.Errorf("%d are in progress, %d overtaken", live, overtaken)
 		}
@@ -164,7 +169,7 @@ func TestPortCountsReturnToZero(t *testing.T) {
 func TestPortForgetsEndedArrivals(t *testing.T) {
 	w := newPortWorld(100)
 	w.run(time.Minute, func(int) { w.send(time.Millisecond, false) })
-	if len(w.port.pending) > 2 {
-		t.Errorf("it has %d", len(w.port.pending))
+	if len(w.port.port.pending) > 2 {
+		t.Errorf("it has %d", len(w.port.port.pending))
 	}
 }

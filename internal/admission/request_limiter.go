@@ -18,9 +18,9 @@ var (
 	ReadBytes  = Bounds{Min: 16 << 20, Stalled: 4 << 20, Default: 64 << 20, Max: 128 << 20}
 )
 
-// PortWriteBytes returns WriteBytes for a port that has memory for a burst of that many bytes. A
+// portWriteBytes returns WriteBytes for a port that has memory for a burst of that many bytes. A
 // port can't make a burst wait at the client: gRPC clients send their messages interleaved.
-func PortWriteBytes(burst int64) Bounds {
+func portWriteBytes(burst int64) Bounds {
 	b := WriteBytes
 	b.Default, b.Max, b.Bursts = max(b.Default, burst), max(b.Max, burst), true
 	return b
@@ -101,4 +101,9 @@ func (r *RequestLimiter) Release(bytes int, served bool) {
 // Live returns the number of requests in flight and their bytes.
 func (r *RequestLimiter) Live() (requests, bytes int64) {
 	return r.Requests.Stats().Live, r.Bytes.Stats().Live
+}
+
+// Stats implements Limited.
+func (r *RequestLimiter) Stats() (requests, bytes Stats) {
+	return r.Requests.Stats(), r.Bytes.Stats()
 }

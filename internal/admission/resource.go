@@ -9,13 +9,17 @@ import (
 // Resource is something of a node that callers hold.
 type Resource uint8
 
-// The resources. The first three are bytes of memory.
+// The resources. The first four are bytes of memory.
 const (
 	// Answers are those of up to one page, LongAnswers those of several.
 	Answers Resource = iota
 	LongAnswers
+	// Messages are those of Streams and Calls, until their handlers take them.
+	Messages
 	Events
-	// Streams are those of watches, and Calls all others that no Port limits.
+	// Guesses are the gets that are read without memory, to learn their length.
+	Guesses
+	// Streams are those of watches, and Calls all others that no port limits.
 	Streams
 	Calls
 	Watches
@@ -55,7 +59,9 @@ type rule struct {
 var rules = [resources]rule{
 	Answers:          {name: "answer_bytes", size: 512 << 20, factor: 3},
 	LongAnswers:      {name: "long_answer_bytes", size: Unlimited, factor: 1},
+	Messages:         {name: "message_bytes", size: 256 << 20, factor: 3},
 	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
+	Guesses:          {name: "gets_without_memory", size: 32, callerMax: 4},
 	Streams:          {name: "streams", size: 44_000, factor: 3},
 	Calls:            {name: "calls", size: 44_000, factor: 3},
 	Watches:          {name: "watches", size: Unlimited, factor: 3},

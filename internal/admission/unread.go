@@ -12,6 +12,10 @@ type Unread struct {
 	// queued are the bytes in the stream's queue, sending those that its API may still have. held
 	// is the amount of hold.
 	queued, sending, held int64
+	// shared is the part of the last response that other streams have reserved. stalled is that
+	// of all responses, once they count for this stream alone. unread is the time without progress.
+	shared, stalled int64
+	unread          time.Duration
 	// granted is the memory that the stream has waited for, until its next response.
 	granted *Hold
 }
@@ -40,7 +44,7 @@ func (l *Ledger) NewUnread(ctx context.Context) Unread { return Unread{hold: l.O
 
 // Reserve reports whether a response may be queued. If not, the stream calls Await, and Grant.
 func (u *Unread) Reserve(bytes int) bool {
-	need := u.queued + u.sending + int64(bytes)
+	need := u.need() + int64(bytes)
 	if u.granted == nil && need > shortEventBytes {
 		if !u.hold.Try(need - u.held) {
 			return false
@@ -78,17 +82,33 @@ func (u *Unread) Dropped(bytes int) {
 // streams share that, and so have reserved less.
 func (u *Unread) Sending(bytes, reserved int) {
 	u.sending = min(u.sending, SendBufferBytes) + int64(reserved)
+	u.shared, u.stalled, u.unread = int64(bytes-reserved), 0, 0
 	if bytes <= 2*SendBufferBytes {
-		u.sending += int64(bytes - reserved)
+		u.sending, u.shared = u.sending+u.shared, 0
 	}
 	u.Dropped(reserved)
 }
 
 // Sent notes that the API has sent all that it has taken.
 func (u *Unread) Sent() {
-	u.sending = 0
+	u.sending, u.shared, u.stalled, u.unread = 0, 0, 0, 0
 	u.settle()
 }
+
+// Tick is called every TickInterval. A stream that is not read keeps events in memory after those
+// that shared them have sent theirs, so it counts them whole. inQueue returns the bytes of its
+// queue that others have reserved.
+func (u *Unread) Tick(inQueue func() int) {
+	if u.queued+u.sending == 0 {
+		return
+	}
+	if u.unread += TickInterval; u.unread >= stalledMaxIfShort {
+		u.stalled = max(u.shared+int64(inQueue()), 0)
+		u.settle()
+	}
+}
+
+func (u *Unread) need() int64 { return u.queued + u.sending + u.stalled }
 
 // Close releases all. No other call may follow.
 func (u *Unread) Close() {
@@ -97,7 +117,7 @@ func (u *Unread) Close() {
 }
 
 func (u *Unread) settle() {
-	need := u.queued + u.sending
+	need := u.need()
 	if need <= shortEventBytes {
 		need = 0
 	}

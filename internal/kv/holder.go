@@ -4,6 +4,8 @@ package kv
 type Holder struct {
 	// Name is that of a tenant, a user, a certificate or an address, after that word.
 	Name           string `json:"name"`
+	Requests       int64  `json:"requests"`
+	RequestBytes   int64  `json:"request_bytes"`
 	AnswerBytes    int64  `json:"answer_bytes"`
 	EventBytes     int64  `json:"event_bytes"`
 	Connections    int64  `json:"connections"`
@@ -19,6 +21,8 @@ type Holder struct {
 
 // Add adds what the caller holds of another node.
 func (h *Holder) Add(o Holder) {
+	h.Requests += o.Requests
+	h.RequestBytes += o.RequestBytes
 	h.AnswerBytes += o.AnswerBytes
 	h.EventBytes += o.EventBytes
 	h.Connections += o.Connections
@@ -33,6 +37,7 @@ func (h *Holder) Add(o Holder) {
 
 // Memory is roughly the bytes that all of it takes.
 func (h *Holder) Memory() int64 {
-	return h.AnswerBytes + h.EventBytes + (h.Connections+h.Streams+h.Waiting)<<15 +
+	return h.RequestBytes + h.AnswerBytes + h.EventBytes +
+		(h.Requests+h.Connections+h.Streams+h.Waiting)<<15 +
 		h.Watches<<11 + h.Leases<<8 + (h.Jobs+h.Files)<<20
 }

@@ -43,7 +43,7 @@ type shardLimiter struct {
 func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLimiters {
 	l := &shardLimiters{target: requestTimeout / targetPart}
 	l.bulk = admission.NewBulk(l.target)
-	l.node.writeBytesMax = PendingWriteBytes(memoryBytes)
+	l.node.writeBytesMax = pendingWriteBytes(memoryBytes)
 	l.byShard.Store(&map[kv.ShardID]*shardLimiter{})
 	return l
 }

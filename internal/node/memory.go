@@ -15,8 +15,8 @@ import (
 // fifth for its memtables if the disk does not keep up, a sixteenth for the newest log
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
 // versions in ranges. Half of it may hold responses to long ranges, and an eighth each other
-// responses, pending writes, and unread events. The rest is for other requests
-// and the garbage collector. Larger sizes than these limits are of little use, except for
+// responses, pending writes, and unread events. A twelfth is for the messages of streams, and the
+// rest for the garbage collector. Larger sizes than these limits are of little use, except for
 // caches: see blockCacheBytes.
 const (
 	cacheBytesUsual   = 128 << 20
@@ -34,6 +34,7 @@ const (
 
 	longRangeDivisor = 2
 	answerDivisor    = 8
+	messageDivisor   = 12
 	writeDivisor     = 8
 	watchDivisor     = 8
 )
@@ -107,6 +108,7 @@ func (c *Config) recentBytes() int {
 var ledgerDivisors = map[admission.Resource]int64{
 	admission.Answers:     answerDivisor,
 	admission.LongAnswers: longRangeDivisor,
+	admission.Messages:    messageDivisor,
 	admission.Events:      watchDivisor,
 	admission.Streams:     64 << 10,
 	admission.Calls:       64 << 10,
@@ -114,8 +116,8 @@ var ledgerDivisors = map[admission.Resource]int64{
 	admission.Leases:      4 << 10,
 }
 
-// PendingWriteBytes returns the limit for writes that were received and are not answered yet.
-func PendingWriteBytes(memoryBytes int64) int64 {
+// pendingWriteBytes returns the limit for writes that were received and are not answered yet.
+func pendingWriteBytes(memoryBytes int64) int64 {
 	return shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
 }
 

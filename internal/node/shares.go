@@ -26,7 +26,8 @@ func (n *Node) Ledger() *admission.Ledger { return n.ledger }
 func (r *resources) newLedger() *admission.Ledger {
 	l := admission.NewLedger(admission.Config{
 		RequestTimeout: r.cfg.RequestTimeout, Now: time.Now, Log: r.log,
-		Waited: func(ctx context.Context, since time.Time) { meter.From(ctx).AddWait(since) },
+		BurstBytes: pendingWriteBytes(r.cfg.MemoryBytes),
+		Waited:     func(ctx context.Context, since time.Time) { meter.From(ctx).AddWait(since) },
 	})
 	for resource, divisor := range ledgerDivisors {
 		l.SetSize(resource, shareOf(r.cfg.MemoryBytes, divisor, l.Size(resource)))
@@ -38,6 +39,9 @@ func (r *resources) newLedger() *admission.Ledger {
 func (n *Node) tickLedger() {
 	for sleep(n.stopping, admission.TickInterval) {
 		n.ledger.Tick()
+		if h := n.hub.Load(); h != nil {
+			h.tickStreams()
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -307,6 +308,30 @@ func (s *watchStream) noteSent() {
 	if !s.closed {
 		s.unread.Sent()
 	}
+}
+
+// tickStreams lets each stream notice that its client does not read.
+func (h *hub) tickStreams() {
+	h.mu.Lock()
+	streams := slices.Collect(maps.Values(h.streams))
+	h.mu.Unlock()
+	for _, s := range streams {
+		s.tick()
+	}
+}
+
+func (s *watchStream) tick() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	s.unread.Tick(func() (shared int) {
+		for i := range s.queue {
+			shared += s.queue[i].Bytes - s.queue[i].Reserved
+		}
+		return shared
+	})
 }
 
 // drop accounts for a response that the client does not get. s.mu is held.

@@ -94,7 +94,7 @@ func newClientServer(
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry, Primary: primary,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
-		Ledger: ledger, BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
+		Ledger:         ledger,
 		StrictReconfig: c.StrictReconfig, Timers: c.Node.Timers, LearnersMax: c.LearnersMax,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
@@ -107,7 +107,7 @@ func newClientServer(
 			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
 		}, registry),
 		Versions: behind, Followers: followers, Events: o.events, Compare: o.compare,
-		Ledger: ledger, BurstBytes: node.PendingWriteBytes(c.Node.MemoryBytes),
+		Ledger: ledger,
 	})
 	s := &clientServer{
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),

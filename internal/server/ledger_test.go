@@ -2,16 +2,20 @@ package server
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // A stream that is not read takes its caller's memory, and loses it to one that is. That one misses
@@ -78,4 +82,75 @@ func TestSignInCountsItsConnection(t *testing.T) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
+}
+
+// Messages that wait in a stream count for its caller, who loses that stream and no other.
+func TestStreamWithTooManyMessagesEnds(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{})
+	l.ledger.SetSize(admission.Messages, 1<<20)
+	create := func(user string, keyBytes int) error {
+		ctx, conn := l.dial(user)
+		defer conn.Close()
+		stream, err := pb.NewWatchClient(conn).Watch(ctx)
+		l.must(err)
+		_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+			CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, keyBytes)},
+		}}) // Recv has the error
+		_, err = stream.Recv()
+		return err
+	}
+	others := l.ledger.Open(
+		admission.WithAccount(t.Context(), l.ledger.Of(admission.UserName("ann"))),
+		admission.Messages)
+	others.Set(780 << 10)
+	if err := create("ann", 50<<10); status.Code(err) != codes.Unavailable {
+		t.Errorf("beyond its caller's part: %v", err)
+	}
+	l.must(create("ann", 1))
+	l.must(create("root", 50<<10))
+	others.Release()
+	l.await(func() bool { return l.held() == kv.Holder{} })
+}
+
+// All clients connect, sign in and call at once, as after a restart of their node.
+func TestStormOfReconnectsIsServed(t *testing.T) {
+	l := newLimitedUser(t, kv.Share{})
+	var clients sync.WaitGroup
+	n := suite.Size(300, 2000)
+	for range n {
+		_, conn := l.dial("")
+		clients.Go(func() {
+			if err := signInAndWatch(t.Context(), conn); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if clients.Wait(); l.held().Watches != int64(n) {
+		t.Errorf("%d clients hold %+v", n, l.held())
+	}
+}
+
+func signInAndWatch(ctx context.Context, conn *grpc.ClientConn) error {
+	signed, err := pb.NewAuthClient(conn).Authenticate(ctx,
+		&pb.AuthenticateRequest{Name: "ann", Password: "p"})
+	if err != nil {
+		return err
+	}
+	ctx = metadata.AppendToOutgoingContext(ctx, "token", signed.Token)
+	if _, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("a")}); err != nil {
+		return err
+	}
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("a")},
+	}}) // Recv has the error
+	resp, err := stream.Recv()
+	if err == nil && resp.Canceled {
+		return errors.New(resp.CancelReason)
+	}
+	return err
 }

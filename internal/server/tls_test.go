@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/net/certs"
@@ -28,6 +29,9 @@ type guestBook struct {
 	*kvfake.Store
 	mu     sync.Mutex
 	guests []string
+	// holders has the accounts that had the transactions in flight.
+	holders []string
+	ledger  *admission.Ledger
 }
 
 // Txn implements kv.Store.
@@ -38,9 +42,20 @@ func (g *guestBook) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse,
 	}
 	g.mu.Lock()
 	g.guests = append(g.guests, name)
+	for _, h := range g.ledger.Holders() {
+		if h.Requests > 0 && !slices.Contains(g.holders, h.Name) {
+			g.holders = append(g.holders, h.Name)
+		}
+	}
 	g.mu.Unlock()
 	return g.Store.Txn(ctx, req)
 }
+
+// Ledger implements auth.Sharer.
+func (g *guestBook) Ledger() *admission.Ledger { return g.ledger }
+
+// CheckShares implements auth.Sharer.
+func (*guestBook) CheckShares() error { return nil }
 
 // makeCertificates creates an authority, a node's certificate and a client's in a
 // directory.
@@ -79,8 +94,9 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := &guestBook{Store: kvfake.New()}
+	store := &guestBook{Store: kvfake.New(), ledger: admission.NewLedger(admission.Config{})}
 	c := &config.Resolved{ClientTLS: config.ClientTLS{Files: node}}
+	c.Auth.Sharer = store
 	c.Node.Logger = slog.New(slog.DiscardHandler)
 	failed := make(chan error, 1)
 	clients, err := newClientServer(store, c, on(listener), prometheus.NewRegistry(), failed)
@@ -132,5 +148,9 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 	}
 	if want := []string{"alice", "alice", "nobody"}; !slices.Equal(store.guests, want) {
 		t.Errorf("certificates of %q, want %q", store.guests, want)
+	}
+	want := []string{`certificate "alice"`, "address 127.0.0.1"}
+	if !slices.Equal(store.holders, want) {
+		t.Errorf("the callers are %q, want %q", store.holders, want)
 	}
 }

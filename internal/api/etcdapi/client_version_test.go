@@ -13,7 +13,7 @@ import (
 // TestClientVersion: the client's version has to be UTF-8. grpc-go's clients can't send
 // anything else, so the test calls Admit directly.
 func TestClientVersion(t *testing.T) {
-	limiters := newLimiters(nil, requestTimeoutDefault, 0)
+	limiters := newLimiters(nil, requestTimeoutDefault)
 	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	for version, want := range map[string]error{
 		"3.7.3": nil, "": nil, "\xff": rpctypes.ErrGRPCInvalidClientAPIVersion,

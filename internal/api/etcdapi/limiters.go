@@ -13,32 +13,25 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
-// limiters holds the limits on calls in flight. Reads and writes are limited separately,
-// so that a flood of one kind does not block the other. All other calls (lease renewals,
-// watches, maintenance) are cheap or have to work under any load. They are only counted.
+// limiters counts calls in the ledger. Reads and writes pass its ports. All other calls (lease
+// renewals, watches, maintenance) are cheap or have to work under any load.
 type limiters struct {
-	reads, writes *admission.Port
+	reads, writes *admission.PortLimiter
 	ledger        *admission.Ledger
 	long          longRanges
 }
 
-// latencyDivisor sets the limiters' latency target: the request timeout divided by it.
-const latencyDivisor = 10
-
-func newLimiters(ledger *admission.Ledger, timeout time.Duration, burstBytes int64) *limiters {
+func newLimiters(ledger *admission.Ledger, timeout time.Duration) *limiters {
 	if ledger == nil {
 		ledger = admission.NewLedger(admission.Config{RequestTimeout: timeout})
 	}
-	target := timeout / latencyDivisor
-	return &limiters{
-		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
-		writes: admission.NewPort(admission.PortWriteBytes(burstBytes), target, time.Now),
-		ledger: ledger, long: longRanges{ledger, ledger.Size(admission.LongAnswers)},
-	}
+	l := &limiters{ledger: ledger, long: longRanges{ledger, ledger.Size(admission.LongAnswers)}}
+	l.reads, l.writes = ledger.PortLimiters()
+	return l
 }
 
 // forMethod returns a method's limiter, or nil if its calls are only counted.
-func (r *limiters) forMethod(method string) *admission.Port {
+func (r *limiters) forMethod(method string) *admission.PortLimiter {
 	switch method {
 	case "/etcdserverpb.KV/Range":
 		return r.reads
@@ -78,11 +71,11 @@ func (r *limiters) admit(
 	if method == "/etcdserverpb.Watch/Watch" {
 		resource = admission.Streams
 	}
-	held, err := r.ledger.Take(admission.WithAccount(ctx, user), resource, 1)
+	call, err := r.ledger.Begin(admission.WithAccount(ctx, user), resource)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	return countedCall{held}, nil
+	return countedCall{call}, nil
 }
 
 // portSlot is the grpcserver.Slot of a read or a write.
@@ -101,17 +94,23 @@ func (s portSlot) Release(bytes int, code codes.Code) {
 	s.Ticket.Release(bytes, wasServed(code))
 }
 
-// countedCall is the grpcserver.Slot of any other call. It ignores the bytes.
-type countedCall struct{ held *admission.Hold }
+// countedCall is the grpcserver.Slot of any other call.
+type countedCall struct{ *admission.Call }
 
 // Reserve implements grpcserver.Slot.
-func (countedCall) Reserve(int) error { return nil }
-
-// Charge implements grpcserver.Slot.
-func (countedCall) Charge(int) {}
+func (c countedCall) Reserve(bytes int) error {
+	if err := c.Call.Reserve(bytes); err != nil {
+		return toEtcdError(err)
+	}
+	return nil
+}
 
 // Release implements grpcserver.Slot.
-func (c countedCall) Release(int, codes.Code) { c.held.Release() }
+func (c countedCall) Release(bytes int, _ codes.Code) {
+	if c.End(); bytes > 0 { // a stream gives its bytes back under its own lock
+		c.Charge(-bytes)
+	}
+}
 
 // wasServed reports whether a call with this code finished in time, and so counts as throughput.
 func wasServed(code codes.Code) bool {

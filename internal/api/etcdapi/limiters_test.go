@@ -15,7 +15,7 @@ import (
 // TestOtherCallsAreBounded: the number of streams and waiting calls is bounded, and
 // they don't count for the limits of reads and writes.
 func TestOtherCallsAreBounded(t *testing.T) {
-	limiters := newLimiters(nil, requestTimeoutDefault, 0)
+	limiters := newLimiters(nil, requestTimeoutDefault)
 	g := newAdmitter(kvfake.New(), limiters, t.Context(), nil)
 	const renew, put = "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.KV/Put"
 	for err := error(nil); err == nil; { // these take nothing from the others

@@ -78,7 +78,7 @@ func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		accounts := LedgerOf(1000)
 		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, true)
-		long := &newLimiters(accounts, time.Second, 0).long
+		long := &newLimiters(accounts, time.Second).long
 		reserve := func(name string) error {
 			ctx := admission.WithAccount(t.Context(), accounts.Of(name))
 			_, err := long.reserve(ctx, responseSize{bytes: 100})

@@ -64,8 +64,6 @@ type Options struct {
 	SnapshotDir string
 	// Ledger is the node's; nil makes a new one.
 	Ledger *admission.Ledger
-	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
-	BurstBytes int64
 }
 
 const (
@@ -113,7 +111,7 @@ func New(opts Options) *API {
 		metrics:          newMetrics(opts.Registry),
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
-	a.limiters = newLimiters(opts.Ledger, opts.RequestTimeout, opts.BurstBytes)
+	a.limiters = newLimiters(opts.Ledger, opts.RequestTimeout)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
 		strict: opts.StrictReconfig, learnersMax: opts.LearnersMax,
@@ -123,8 +121,7 @@ func New(opts Options) *API {
 			Name: "etcd_debugging_auth_revision", Help: "Revision of the users and roles.",
 		}, func() float64 { return float64(a.users.KnownRevision()) }))
 	}
-	opts.Registry.MustRegister(admission.NewCollector("grpc",
-		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
+	opts.Registry.MustRegister(admission.NewCollector("grpc", a.limiters.reads, a.limiters.writes))
 	return a
 }
 

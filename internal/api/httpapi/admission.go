@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -16,18 +15,7 @@ import (
 // header to the end of the response. Other requests (lease renewals, watches,
 // maintenance) are cheap or have to work under any load, and are not limited.
 type limiters struct {
-	reads, writes *admission.Port
-}
-
-// latencyDivisor sets the limiters' latency target: the request timeout divided by it.
-const latencyDivisor = 10
-
-func newLimiters(requestTimeout time.Duration, burst int64) limiters {
-	target := requestTimeout / latencyDivisor
-	return limiters{
-		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
-		writes: admission.NewPort(admission.PortWriteBytes(burst), target, time.Now),
-	}
+	reads, writes *admission.PortLimiter
 }
 
 // reading wraps handle in the read limiter.
@@ -37,7 +25,7 @@ func (a *api) reading(handle handler) handler { return a.limited(a.limiters.read
 func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writes, handle) }
 
 // limited runs handle if the port admits the request, and measures it as one.
-func (a *api) limited(port *admission.Port, handle handler) handler {
+func (a *api) limited(port *admission.PortLimiter, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		body, account := a.bodySize(r), admission.AccountOf(r.Context())
 		ticket := port.Admit(account, admission.ConnOf(r.Context()), body)
@@ -102,8 +90,8 @@ func claimConn(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func overloadError(port *admission.Port) error {
-	calls, bytes := port.Limiter().Live()
+func overloadError(port *admission.PortLimiter) error {
+	calls, bytes := port.Live()
 	return fmt.Errorf("%w: %d are under way here, with %d bytes, which is as much as "+
 		"is done in time", kv.ErrTooManyRequests, calls, bytes)
 }

@@ -56,8 +56,6 @@ type Options struct {
 	// RequestTimeout bounds every call of the store except watches. In a stream it
 	// applies to each page; 0 is 5 s.
 	RequestTimeout time.Duration
-	// BurstBytes is the memory for a burst of writes, if above the default of admission.WriteBytes.
-	BurstBytes int64
 	// Ledger is the node's; nil makes a new one.
 	Ledger *admission.Ledger
 	// Maintainer has the alarms. If nil, they have no routes.
@@ -154,9 +152,8 @@ func New(store kv.Store, opts Options) http.Handler {
 	if a.ledger = opts.Ledger; a.ledger == nil {
 		a.ledger = admission.NewLedger(admission.Config{RequestTimeout: opts.RequestTimeout})
 	}
-	a.limiters = newLimiters(opts.RequestTimeout, opts.BurstBytes)
-	opts.Registry.MustRegister(admission.NewCollector("http",
-		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
+	a.limiters.reads, a.limiters.writes = a.ledger.PortLimiters()
+	opts.Registry.MustRegister(admission.NewCollector("http", a.limiters.reads, a.limiters.writes))
 	a.router = newRouter(a.routes(opts))
 	return a
 }

@@ -179,13 +179,17 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 // holderLines returns an empty line and a table.
 func holderLines(holders []kv.Holder) []string {
 	lines := []string{
-		"", "HOLDER\tANSWERS\tEVENTS\tCONNS\tSTREAMS\tWATCHES\tLEASES\tJOBS\tFILES\tBCRYPT\tWAIT",
+		"", "HOLDER\tREQUESTS\tANSWERS\tEVENTS\tCALLS\tCONNS\tSTREAMS\tWATCHES\tLEASES\tJOBS\t" +
+			"FILES\tBCRYPT\tWAIT",
 	}
 	for _, h := range holders {
-		row := []string{h.Name, notation.Size(h.AnswerBytes), notation.Size(h.EventBytes)}
+		row := []string{h.Name}
+		for _, bytes := range []int64{h.RequestBytes, h.AnswerBytes, h.EventBytes} {
+			row = append(row, notation.Size(bytes))
+		}
 		for _, n := range []int64{
-			h.Connections, h.Streams, h.Watches, h.Leases, h.Jobs, h.Files, h.PasswordChecks,
-			h.Waiting,
+			h.Requests, h.Connections, h.Streams, h.Watches, h.Leases, h.Jobs, h.Files,
+			h.PasswordChecks, h.Waiting,
 		} {
 			row = append(row, notation.Grouped(n))
 		}

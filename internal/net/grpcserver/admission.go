@@ -27,16 +27,16 @@ type ConnRefusedError string
 // Error implements error.
 func (e ConnRefusedError) Error() string { return string(e) }
 
-// Slot accounts for an admitted call until it ends, including the message bytes of a
-// unary call. Its methods must not block.
+// Slot accounts for an admitted call until it ends, and for its messages. Its methods must not
+// block.
 type Slot interface {
-	// Reserve is called with the length of the request before it is read. An error
-	// fails the call.
+	// Reserve is called with the length of a request before it is read. An error fails a unary
+	// call, and resets a stream.
 	Reserve(bytes int) error
-	// Charge adds bytes that are in memory already: a response, or a decompressed
-	// request.
+	// Charge adds bytes that are in memory already: a unary response, or a decompressed unary
+	// request. It gives back those of a stream's messages, also after Release.
 	Charge(bytes int)
-	// Release ends the call. bytes is the total passed to Reserve and Charge.
+	// Release ends the call. bytes is what a unary call has passed to Reserve and Charge.
 	Release(bytes int, code codes.Code)
 }
 
@@ -106,10 +106,20 @@ func (c *conn) yieldAfterRefusals() {
 
 var errCallEnded = errors.New("grpcserver: the call is over")
 
-// reserve calls Slot.Reserve for the message of a unary call. The input's lock is held.
+// bufferBytes is the memory of an empty message that waits in a stream.
+const bufferBytes = 64
+
+// reserve calls Slot.Reserve for a message. The input's lock is held.
 func (st *stream) reserve(bytes int) error {
 	s := &st.admission
-	if s.slot == nil || st.method.unary == nil {
+	if s.slot == nil {
+		return nil
+	}
+	if st.method.unary == nil {
+		if st.input.refused = s.slot.Reserve(bufferBytes+bytes) != nil; st.input.refused {
+			return errCallEnded
+		}
+		st.input.reserved += bufferBytes + bytes
 		return nil
 	}
 	if st.handler.isCancelled() {
@@ -120,6 +130,23 @@ func (st *stream) reserve(bytes int) error {
 		s.bytes += bytes
 	}
 	return err
+}
+
+// unreserve gives back memory of a stream's messages. The input's lock is held.
+func (st *stream) unreserve(bytes int) {
+	if slot := st.admission.slot; slot != nil && bytes > 0 {
+		st.input.reserved -= bytes
+		slot.Charge(-bytes)
+	}
+}
+
+// dropMessages is called when a stream's handler has ended.
+func (st *stream) dropMessages() {
+	in := &st.input
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	st.unreserve(in.reserved)
+	in.messages, in.partial, in.failure = nil, nil, context.Canceled
 }
 
 // charge calls Slot.Charge for a unary call.

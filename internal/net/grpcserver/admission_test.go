@@ -155,11 +155,11 @@ func TestSlots(t *testing.T) {
 	})
 }
 
-// TestStreamsHoldSlots: a stream is counted until it ends, without the bytes of its
-// messages.
+// TestStreamsHoldSlots: a stream is counted until it ends, and its messages until its handler
+// takes them.
 func TestStreamsHoldSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		space := &fakeLimit{most: 2, ended: map[codes.Code]int{}}
+		space := &fakeLimit{most: 100, ended: map[codes.Code]int{}}
 		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: space})
 		r := rawFrames(t, dial())
 		greeted := make(chan struct{})
@@ -170,6 +170,9 @@ func TestStreamsHoldSlots(t *testing.T) {
 		<-greeted
 		r.headers(1, false, chatFields)
 		r.must(r.WriteData(1, false, hello))
+		synctest.Wait()
+		space.check(t, 1, nil)
+		space.most = 2
 		r.headers(3, false, chatFields)
 		r.headers(5, false, chatFields)
 		if _, trailers := r.answer(5); !slices.Contains(trailers, "grpc-message: full") {

@@ -12,10 +12,10 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
-// Each stream gets no window, and has 12 MiB of empty messages waiting. The third is too many.
+// Each stream gets no window, and has 11 MiB of empty messages waiting. The third is too many.
 func TestQueuedRequestsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limit := &fakeLimit{most: 3, ended: map[codes.Code]int{}}
+		limit := &fakeLimit{most: 30 << 20, ended: map[codes.Code]int{}}
 		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
 		r := rawFrames(t, dial())
 		r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
@@ -27,6 +27,10 @@ func TestQueuedRequestsAreBounded(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		limit.check(t, 2, map[codes.Code]int{codes.Canceled: 1})
+		const waiting = 60*3000 - 1 // the handler has taken one
+		limit.check(t, 2*(1+64*waiting), map[codes.Code]int{codes.Canceled: 1})
+		r.must(r.conn.Close())
+		synctest.Wait()
+		limit.check(t, 0, map[codes.Code]int{codes.Canceled: 3})
 	})
 }

@@ -17,7 +17,7 @@ var _ grpc.ServerStream = serverStream{}
 
 // serveStream runs the handler of a stream.
 func (st *stream) serveStream() {
-	defer st.dropQueued()
+	defer st.dropMessages()
 	if !st.awaitOpen() {
 		return
 	}

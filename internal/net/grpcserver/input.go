@@ -31,8 +31,9 @@ type input struct {
 	// partial is an incomplete message, messages are complete and wait for the handler.
 	partial  *buffer
 	messages []*buffer
-	// queuedBytes is the memory of a stream's messages.
-	queuedBytes int64
+	// reserved is the memory of a stream's messages. refused is set if its Slot has no more.
+	reserved int
+	refused  bool
 	// failure is the error that stopped reading.
 	failure error
 	// windowUsed are bytes that were received and not yet returned to the stream's
@@ -94,9 +95,12 @@ func (st *stream) data(part []byte, size int, endStream bool) {
 	for len(part) > 0 && in.failure == nil {
 		part = st.assemble(part)
 	}
-	failure, grant, queued := in.failure, st.takeWindowToReturn(endStream), in.queuedBytes
+	failure, grant, refused := in.failure, st.takeWindowToReturn(endStream), in.refused
 	in.mu.Unlock()
-	st.checkQueued(queued)
+	if refused {
+		st.endUnread()
+		return
+	}
 	if grant > 0 {
 		st.sendWindowUpdate(grant)
 	}
@@ -176,7 +180,6 @@ func (st *stream) addMessage(b *buffer) {
 		return
 	}
 	in.messages = append(in.messages, b)
-	st.countQueued(b, 1)
 }
 
 // Flags of a message.
@@ -285,7 +288,7 @@ func (st *stream) nextMessage() (*buffer, error) {
 		ended := in.ended.Load()
 		if len(in.messages) > 0 {
 			message := in.messages[0]
-			st.countQueued(message, -1)
+			st.unreserve(bufferBytes + len(message.bytes) - messageHeadBytes)
 			clear(in.messages[:1])
 			in.messages = in.messages[1:]
 			grant := st.takeWindowToReturn(ended)

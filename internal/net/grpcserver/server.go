@@ -69,8 +69,6 @@ type Server struct {
 	workers workers
 	// borrowers counts the connections that may use large output buffers.
 	borrowers atomic.Int32
-	// queuedBytes is the sum of input.queuedBytes.
-	queuedBytes atomic.Int64
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}
