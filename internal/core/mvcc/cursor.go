@@ -312,17 +312,25 @@ func (c *engineCursor) ascend() error {
 // Tombstones are never long: they have one byte.
 func isLong(it engine.Iterator) bool { return it.ValueBytes() >= engine.ApartBytes }
 
+// fromPointCache returns the version at the iterator, if it is long and the point cache has enough
+// of it. The range cache then shares the value, and the engine's cache does not get a third copy.
+func (c *engineCursor) fromPointCache(key []byte, rev kv.Revision) (v version, known bool) {
+	if !c.layers.lazy || !isLong(c.iter) {
+		return v, false
+	}
+	v, known = c.layers.derived.peek(key, rev)
+	return v, known && (!v.bare || c.iter.ValueBytes() > cost.LongValueBytes)
+}
+
 // take reads the version at the iterator.
 func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 	key, err := keyspace.UserKey(prefix)
 	if err != nil {
 		return err
 	}
-	if c.layers.lazy && c.iter.ValueBytes() > cost.LongValueBytes {
-		if v, known := c.layers.derived.peek(key, rev); known {
-			c.prefix, c.current = append(c.prefix[:0], prefix...), v
-			return nil
-		}
+	if v, known := c.fromPointCache(key, rev); known {
+		c.prefix, c.current = append(c.prefix[:0], prefix...), v
+		return nil
 	}
 	if (c.layers.bare || c.layers.counting) && isLong(c.iter) {
 		c.prefix = append(c.prefix[:0], prefix...)

@@ -147,3 +147,32 @@ func TestLongValuesAreReadOnlyIfNeeded(t *testing.T) {
 		}
 	}
 }
+
+// A list takes the values that the point cache has, and the range cache shares them. It reads and
+// caches those that the point cache has left out.
+func TestListsShareValuesWithPointCache(t *testing.T) {
+	const keys, unread = 10, 3
+	e, bounds := memory.New(), roomy
+	bounds.RangeBytesMax = 1 << 20
+	r := valueCounter{e, new(int)}
+	v := View{Reader: r, Derived: caching(bounds, kv.FirstRevision), Current: kv.FirstRevision}
+	points := &v.Derived.points
+	for i := range byte(keys) {
+		value := bytes.Repeat([]byte{i}, 4000)
+		w := Write{Key: []byte{'a' + i}, Value: value, Create: v.Current + 1, Version: 1}
+		if i == keys-unread {
+			points.pool.makeRoom(bounds.BytesMax) // unread values are left out from now on
+		}
+		points.learn(version{key: w.Key}, false, false) // as a put does
+		v.write(t, e, w)
+	}
+	for _, want := range []int{unread, 0} {
+		if got := keysRead(t, v, r, kv.RangeRequest{}); got != want {
+			t.Errorf("%d values are read, want %d", got, want)
+		}
+	}
+	listed, _, _ := v.Derived.ranges.lookup([]byte("a"), newest)
+	if single, _ := v.Derived.peek(listed.key, listed.mod); &single.Value[0] != &listed.Value[0] {
+		t.Error("each cache has its own copy of a value")
+	}
+}
