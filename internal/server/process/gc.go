@@ -18,9 +18,11 @@ const (
 	roomPercentMax   = 600
 )
 
-// paceCollector sets the room of the heap from now on, in place of GOGC.
+// paceCollector sets the room of the heap from now on, in place of GOGC. An idle process
+// gives that room back.
 var paceCollector = sync.OnceFunc(func() {
 	debug.SetGCPercent(roomPercentMax)
+	releaseWhenIdle()
 	afterCollections(func() {
 		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(heap)
