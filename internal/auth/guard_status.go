@@ -87,7 +87,10 @@ func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *ri
 	return store, limited, err
 }
 
-const hiddenProblem = "the cause may name a key, and is shown to users who may read all"
+const (
+	hiddenProblem     = "the cause may name a key, and is shown to users who may read all"
+	hiddenDestination = "(hidden)"
+)
 
 func (r *rights) readsAll() bool { return r.owner || r.mayRead(kv.Range{}) }
 
@@ -126,11 +129,13 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	}
 }
 
-// hideErrors redacts the errors of the whole cluster.
+// hideErrors redacts the errors of the whole cluster, and where its backups are.
 func hideErrors(st *kv.Status) {
-	if st.Backups != nil && st.Backups.Problem != "" {
+	if st.Backups != nil {
 		backups := *st.Backups
-		backups.Problem = hiddenProblem
+		if backups.To = hiddenDestination; backups.Problem != "" {
+			backups.Problem = hiddenProblem
+		}
 		st.Backups = &backups
 	}
 	st.Findings = slices.Clone(st.Findings)

@@ -17,7 +17,7 @@ func TestHideKeys(t *testing.T) {
 		{"a c d m1 p x", "[(hidden) (hidden-0001) (hidden-0001)(hidden) m1 m1(hidden) " +
 			"m1(hidden-0003)]"}, // splits that the map lacks
 	} {
-		backups := &kv.BackupStatus{Problem: `keys from "secret" on`}
+		backups := &kv.BackupStatus{To: "/backups", Problem: `keys from "secret" on`}
 		st := kv.Status{Borders: mapped, Backups: backups}
 		st.Follow = &kv.FollowStatus{Problem: backups.Problem}
 		st.Findings = []kv.Finding{{Kind: "backup_failing", Cause: "on n1: " + backups.Problem}}
@@ -45,6 +45,7 @@ func TestHideKeys(t *testing.T) {
 			t.Errorf("a finding shows %q", cause)
 		}
 		if st.Borders != nil || st.Backups.Problem == backups.Problem ||
+			st.Backups.To == backups.To ||
 			st.Follow.Problem == backups.Problem {
 			t.Errorf("shown are %q, %q and %q", st.Borders, st.Backups.Problem, st.Follow.Problem)
 		}
