@@ -16,6 +16,9 @@ type keyQueue struct {
 	values list.List
 }
 
+// Ahead is a key that begins in front of the others, and then takes turns with them.
+type Ahead struct{}
+
 // place is where a value is in a rotation.
 type place struct{ key, value *list.Element }
 
@@ -26,7 +29,9 @@ func (r *rotation[T]) push(key any, value T) place {
 			r.byKey = map[any]*list.Element{}
 		}
 		at = r.order.PushBack(&keyQueue{key: key})
-		r.byKey[key] = at
+		if r.byKey[key] = at; key == (Ahead{}) {
+			r.order.MoveToFront(at)
+		}
 	}
 	r.len++
 	return place{at, at.Value.(*keyQueue).values.PushBack(value)}

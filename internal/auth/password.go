@@ -82,9 +82,13 @@ func newPasswords(cost int, ledger *admission.Ledger) *passwords {
 }
 
 // begin waits until the caller may run bcrypt. The user names of one caller take turns.
+// Root goes first, since it has to mend whatever makes the others fail.
 func (p *passwords) begin(ctx context.Context, name string) (*admission.Hold, error) {
-	check := p.ledger.Open(ctx, admission.PasswordChecks)
-	if check.Await(ctx, name, 1) != nil {
+	check, key := p.ledger.Open(ctx, admission.PasswordChecks), any(name)
+	if name == Root {
+		key = admission.Ahead{}
+	}
+	if check.Await(ctx, key, 1) != nil {
 		return nil, fmt.Errorf("%w: too many passwords are being checked", kv.ErrTimeout)
 	}
 	return check, nil

@@ -26,3 +26,26 @@ func TestPasswordIsCheckedOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestRootIsCheckedFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ledger := admission.NewLedger(admission.Config{})
+		ledger.SetSize(admission.PasswordChecks, 1)
+		p, order := newPasswords(BcryptCostMin, ledger), make(chan string, 4)
+		running, _ := p.begin(t.Context(), "")
+		for _, name := range []string{"ann", "bob", Root, Root} {
+			go func() {
+				check, _ := p.begin(t.Context(), name)
+				order <- name
+				check.Release()
+			}()
+			synctest.Wait()
+		}
+		running.Release()
+		for i, want := range []string{Root, "ann", "bob", Root} {
+			if got := <-order; got != want {
+				t.Errorf("number %d is %s, not %s", i, got, want)
+			}
+		}
+	})
+}
