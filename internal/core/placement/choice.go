@@ -102,6 +102,8 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	st, doubt, sharing := c.reports.answered[id], 0, 0
 	switch {
+	case c.reports.hasSpaceAlarm(id):
+		doubt = 3
 	case !c.reports.isFit(id) && id != c.joining:
 		doubt = 2
 	case st != nil && c.reports.fill(id, c.comingBytes[id]+size) > fillMax:

@@ -74,7 +74,15 @@ func (p *plan) staysRoomyBesides(to kv.NodeID, s *Shard, more int64) bool {
 // staysRoomy is that of a plan in which so many bytes are moving.
 func (r *Reports) staysRoomy(to kv.NodeID, s *Shard, moving int64) bool {
 	size := r.sizeOf(s)
-	return r.fill(to, size) <= fillMax && r.fill(to, size+moving) <= fillCritical
+	return !r.hasSpaceAlarm(to) && r.fill(to, size) <= fillMax &&
+		r.fill(to, size+moving) <= fillCritical
+}
+
+// hasSpaceAlarm reports whether a node would stop the puts of any shard that it gets, whatever its
+// room.
+func (r *Reports) hasSpaceAlarm(node kv.NodeID) bool {
+	st := r.answered[node]
+	return st != nil && slices.Contains(st.Alarms, kv.Alarm{Node: node, Kind: kv.AlarmNoSpace})
 }
 
 // isCritical reports whether a node is nearly full, even once it has freed what it can.
@@ -88,7 +96,7 @@ func (p *plan) isCritical(node kv.NodeID) bool {
 }
 
 // relieve moves replicas off the nodes that are nearly full, the largest first. A full node stops
-// the puts of the whole cluster, so a replica goes to a zone that has one if nothing else helps,
+// the puts of its shards, so a replica goes to a zone that has one if nothing else helps,
 // and also if it was moved by hand.
 func (p *plan) relieve() {
 	if !p.reports.areMeasured() {

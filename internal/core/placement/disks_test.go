@@ -145,6 +145,21 @@ func TestNeededCopiesAvoidFillingDisks(t *testing.T) {
 	}
 }
 
+// A node has room again, but its alarm would stop any shard that it gets.
+func TestNodeWithAlarmGetsNoShard(t *testing.T) {
+	w := diskWorld(t, 4, 1)
+	answers := w.reports()
+	answers[3].Status.Alarms = []kv.Alarm{{Node: 4, Kind: kv.AlarmNoSpace}}
+	r := NewReports(answers)
+	next, err := w.m.AddTenant("t", 0, r, map[kv.NodeID]kv.Incarnation{1: 1, 2: 1, 3: 1, 4: 1})
+	if err != nil || slices.Contains(next.Tenants[0].Nodes, 4) {
+		t.Errorf("a new tenant is on %v: %v", next.Tenants, err)
+	}
+	if s := &w.m.Shards[0]; r.staysRoomy(4, s, 0) || !w.told().staysRoomy(4, s, 0) {
+		t.Error("the alarm does not decide whether it gets replicas for balance")
+	}
+}
+
 // A copy that has not fit on a node goes to another, and not back while the node says so.
 func TestCopyThatDoesNotFitMovesOn(t *testing.T) {
 	w := newWorld(t, 3, 1)
