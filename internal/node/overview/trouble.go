@@ -283,6 +283,8 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		t.advise("Remove it with miruvor node remove, or start it again.")
 	case t.Findings.Has(n.ID, health.NodeFailed) && len(needy) == 0: // which has the remedy
 		t.report("%s is down%s", n.Name, reason)
+	case t.Findings.Has(n.ID, health.LinkMTU): // which has the remedy too
+		t.report("%s does not answer%s", n.Name, reason)
 	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new replica
 		t.report("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
