@@ -49,9 +49,8 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 	case errors.Is(err, errUnchanged) && (!v.tables.Enabled || k.hasOnlyView(ctx)):
 		return nil
 	case errors.Is(err, errUnchanged):
-		// Another caller may have made the same change just now, or this one with an error.
-		again := revocation{v.version, v.since, len(v.tables.Tenants) > 0, k.unreachedTenants()}
-		return k.awaitViews(ctx, again)
+		// Another caller may have made the same change just now.
+		return k.awaitViews(ctx, revocation{v.version, v.since, len(v.tables.Tenants) > 0, nil})
 	case err != nil:
 		return err
 	}

@@ -7,19 +7,21 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
-	// viewTopic asks a node whether it has a version of the tables, and makes it poll if not.
+	// viewTopic asks a node whether it has a version of the tables, and has noted that. If not,
+	// it polls.
 	viewTopic = "users"
 	askPause  = 10 * time.Millisecond
 )
 
 func (k *Keeper) answerView(query []byte) []byte {
 	version, _ := binary.Uvarint(query)
-	if v := k.known.Load(); v != nil && v.version >= version {
+	if v := k.known.Load(); v != nil && min(v.version, k.noted.Load()) >= version {
 		return []byte{1}
 	}
 	select {
@@ -50,19 +52,20 @@ func (k *Keeper) awaitViews(ctx context.Context, r revocation) error {
 	if r.ask && k.host != nil {
 		var allKnow bool
 		if allKnow, expiry, unreached = k.askWhoKnows(ctx, r); allKnow {
-			k.noteUnreached(r.tenants, nil)
 			return nil
 		}
 	}
-	k.noteUnreached(r.tenants, unreached)
 	if wait := time.Until(expiry); wait > 0 && !(sched.RealTime{}).Sleep(ctx, wait) {
 		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
 			kv.ErrUncertain, ViewTTL)
 	}
 	if len(unreached) > 0 {
-		return kv.Because(errUnreached, "the change is made, but most nodes of the tenant in "+
-			"shard %v don't answer. Until they learn of it, they may renew leases as before; see "+
-			"miruvor status", unreached[0])
+		name := k.shardMap().TenantName(unreached[0])
+		k.log.Warn("a revocation has not reached most nodes of a tenant, which may still renew "+
+			"its leases", event.Command, "tenant", name)
+		return kv.Because(errUnreached, "the change is made, but most nodes of tenant %q don't "+
+			"answer. Until they learn of it, they may renew leases as before; see miruvor status",
+			name)
 	}
 	return nil
 }
@@ -118,19 +121,4 @@ func (k *Keeper) holdsForMost(shard kv.ShardID, holds func(kv.NodeID) bool) bool
 	}
 	others := slices.DeleteFunc(slices.Clone(s.Nodes), holds)
 	return 2*len(others) < len(s.Nodes)
-}
-
-// noteUnreached records which of some tenants have not confirmed a revocation, so that repeating
-// its command fails too.
-func (k *Keeper) noteUnreached(asked, unreached []kv.ShardID) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	wasAsked := func(shard kv.ShardID) bool { return slices.Contains(asked, shard) }
-	k.unreached = append(slices.DeleteFunc(k.unreached, wasAsked), unreached...)
-}
-
-func (k *Keeper) unreachedTenants() []kv.ShardID {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.Clone(k.unreached)
 }

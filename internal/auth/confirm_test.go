@@ -2,6 +2,7 @@ package auth_test
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -39,9 +40,9 @@ func TestRevocationNeedsTheTenantsMajority(t *testing.T) {
 		renew := h.cutOffWithLease(1)
 		h.is(renew(), nil)
 		h.is(h.there.Change(h.by("root"), auth.DeleteUser("alice")), kv.ErrUncertain)
-		h.is(h.there.Change(h.by("root"), auth.All()), kv.ErrUncertain)
-		h.mortal.apart.Store(false)
 		h.is(h.there.Change(h.by("root"), auth.All()), nil)
+		h.mortal.apart.Store(false)
+		<-time.After(time.Second)
 		if renew() == nil {
 			t.Error("a deleted user renews a lease")
 		}
@@ -67,3 +68,26 @@ func TestUnreachedTenantCanBeDeleted(t *testing.T) {
 		h.is(h.there.DeleteTenant(h.by("root"), "t"), nil)
 	})
 }
+
+// A node of the tenant restarts without users. It counts for one that has what it has known.
+func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
+	for _, missed := range []uint64{0, 1} {
+		inHosting(t, func(h *hostCluster) {
+			renew := h.cutOffWithLease(3)
+			h.is(h.host.NoteUsers(h.host.NotedUsers()+missed), nil)
+			restarted := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler),
+				auth.Policy{})
+			defer restarted.Close()
+			h.mortal.apart.Store(false)
+			<-time.After(time.Second)
+			if err := renew(); (err == nil) != (missed == 0) {
+				t.Errorf("after %d missed changes: %v", missed, err)
+			}
+		})
+	}
+}
+
+// forgetfulHost has no replica of the system shard.
+type forgetfulHost struct{ *mortalHost }
+
+func (forgetfulHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, false }

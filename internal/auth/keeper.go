@@ -49,8 +49,9 @@ type Keeper struct {
 	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
 	failure atomic.Pointer[error]
-	// wasConfirmed is set once a fetch has succeeded.
-	wasConfirmed atomic.Bool
+	// noted is the version that the node has recorded, or 0. noting is held while it writes one.
+	noted  atomic.Uint64
+	noting sync.Mutex
 	// fetches counts the fetches started.
 	fetches atomic.Uint64
 	// firstFetchDone is closed after the first fetch, successful or not.
@@ -70,8 +71,6 @@ type Keeper struct {
 	watches map[*guardedWatches]struct{}
 	// comparedAt has the last time at which a node had no tables that this one lacks.
 	comparedAt map[kv.NodeID]time.Time
-	// unreached are the tenants that may not know of a revocation through this node.
-	unreached []kv.ShardID
 }
 
 // NewKeeper starts polling the users and roles. The caller has to call Close.
@@ -112,6 +111,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 
 func (k *Keeper) startHosting(ctx context.Context) {
 	k.host.TrustUsersFor(0)
+	k.noted.Store(k.host.NotedUsers())
 	k.host.Answer(viewTopic, k.answerView)
 	k.host.Answer(enabledTopic, k.answerEnabled)
 	k.tenants = hosting.New(hosting.Config{
@@ -146,6 +146,7 @@ func (k *Keeper) poll(ctx context.Context) {
 			if first {
 				close(k.firstFetchDone)
 			}
+			k.noteVersion()
 		})
 		select {
 		case <-ticker.C:
@@ -192,9 +193,7 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	select {
 	case k.installing <- struct{}{}:
 		defer func() { <-k.installing }()
-		v, err := k.confirm(r, begun, number)
-		k.wasConfirmed.CompareAndSwap(false, err == nil)
-		return v, err
+		return k.confirm(r, begun, number)
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}

@@ -10,16 +10,13 @@ import (
 	"github.com/miruvor/miruvor/internal/sched"
 )
 
-// enabledTopic asks a node for its tables. The first byte of the answer is 1 if the system shard
-// has confirmed any to this process: a restart forgets the others. Their version and their record
-// follow, if they are newer than the version in the query, and have authentication enabled.
+// enabledTopic asks a node for its tables. The answer begins with the version that it has noted.
+// Their version and their record follow, if they are newer than the version in the query, and have
+// authentication enabled.
 const enabledTopic = "users-enabled"
 
 func (k *Keeper) answerEnabled(query []byte) []byte {
-	answer := []byte{0}
-	if k.wasConfirmed.Load() {
-		answer[0] = 1
-	}
+	answer := binary.AppendUvarint(nil, k.noted.Load())
 	version, _ := binary.Uvarint(query)
 	v := k.known.Load()
 	if v == nil || !v.tables.Enabled || v.version <= version {
@@ -41,12 +38,13 @@ func (k *Keeper) askPeers(ctx context.Context) {
 		return
 	}
 	for _, a := range k.host.AskAll(ctx, enabledTopic, binary.AppendUvarint(nil, v.version)) {
-		if len(a.Data) == 0 {
+		noted, n := binary.Uvarint(a.Data)
+		if n <= 0 {
 			continue
 		}
-		if err := k.installNewer(a.Data[1:]); err != nil {
+		if err := k.installNewer(a.Data[n:]); err != nil {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
-		} else if a.Data[0] == 1 {
+		} else if noted != 0 && noted <= k.known.Load().version { // a restart may lose the tables
 			k.mu.Lock()
 			k.comparedAt[a.Node] = later(k.comparedAt[a.Node], began)
 			k.mu.Unlock()
@@ -105,6 +103,24 @@ func (k *Keeper) noteAuth(v *view) {
 	if err := k.host.NoteAuth(v.tables.Enabled); err != nil {
 		k.log.Warn("the state of authentication is not recorded on this node", "err", err)
 	}
+}
+
+// noteVersion lets the next start know which users this node has known. A view from local storage
+// may be older, and only a recovery makes a confirmed one so.
+func (k *Keeper) noteVersion() {
+	if k.host == nil || !k.noting.TryLock() { // a hung disk holds up only one poll
+		return
+	}
+	defer k.noting.Unlock()
+	v, noted := k.known.Load(), k.noted.Load()
+	if v == nil || v.version == noted || v.version < noted && v.confirmed.IsZero() {
+		return
+	}
+	if err := k.host.NoteUsers(v.version); err != nil {
+		k.log.Warn("the version of the users is not recorded on this node", "err", err)
+		return
+	}
+	k.noted.Store(v.version)
 }
 
 // lacksEnable reports whether a view from the node's replica would let everybody in, although the

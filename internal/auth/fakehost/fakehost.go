@@ -22,6 +22,7 @@ import (
 type Host struct {
 	*kvfake.Store
 	hadAuth atomic.Bool
+	noted   atomic.Uint64
 
 	mu      sync.Mutex
 	shards  *placement.Map
@@ -118,6 +119,15 @@ func (h *Host) NoteAuth(enabled bool) error {
 	h.hadAuth.Store(enabled)
 	return nil
 }
+
+// NoteUsers implements auth.Host.
+func (h *Host) NoteUsers(version uint64) error {
+	h.noted.Store(version)
+	return nil
+}
+
+// NotedUsers implements auth.Host.
+func (h *Host) NotedUsers() uint64 { return h.noted.Load() }
 
 // Answer implements meter.Cluster.
 func (h *Host) Answer(topic string, f func([]byte) []byte) {

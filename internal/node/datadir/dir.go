@@ -31,10 +31,12 @@ const (
 
 // Dir is a data directory. Open locks it.
 type Dir struct {
-	Path string
-	FS   vfs.FS
-	lock io.Closer
-	Desc Description
+	// noting serializes the changes of AuthFile.
+	noting sync.Mutex
+	Path   string
+	FS     vfs.FS
+	lock   io.Closer
+	Desc   Description
 	// describing serializes the changes of Desc while the node runs.
 	describing sync.Mutex
 	// volatile is true if FS is in memory.
