@@ -41,7 +41,7 @@ func (l *Ledger) asGuess(
 	return func() (kv.RangeResponse, error) {
 		if isFirst {
 			isFirst = false
-			guess, err := l.awaitForAnswer(ctx, Guesses, 1)
+			guess, err := l.awaitInTime(ctx, Guesses, 1)
 			if err != nil {
 				return kv.RangeResponse{}, err
 			}
@@ -113,10 +113,11 @@ func (l *Ledger) reserve(ctx context.Context, need int64) (*Hold, error) {
 	if need <= shortMemory {
 		return nil, nil
 	}
-	return l.awaitForAnswer(ctx, Answers, need)
+	return l.awaitInTime(ctx, Answers, need)
 }
 
-func (l *Ledger) awaitForAnswer(ctx context.Context, r Resource, n int64) (*Hold, error) {
+// awaitInTime is Await for a request, which needs time to run afterwards.
+func (l *Ledger) awaitInTime(ctx context.Context, r Resource, n int64) (*Hold, error) {
 	if h := l.Open(ctx, r); h.Try(n) {
 		return h, nil
 	}

@@ -66,7 +66,7 @@ func (b *book) limit(a *Account) int64 {
 func (b *book) add(h *Hold, n int64) {
 	h.amount += n
 	b.total += n
-	if b.resource == Answers || b.resource == Events {
+	if b.resource.isMemory() && b.resource != LongAnswers {
 		over := b.held[h.account] - b.size*b.factor/(b.factor+1)
 		b.excess += max(over+n, 0) - max(over, 0)
 	}

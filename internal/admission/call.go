@@ -1,17 +1,28 @@
 package admission
 
-import "context"
+import (
+	"context"
+	"sync"
+)
 
-// Call is a stream or another call that no port limits, with the memory of its messages. Its user
-// serializes Reserve and Charge.
+// Call is a stream or another call that no port limits, with the memory of its messages. It is
+// safe for concurrent use.
 type Call struct {
 	slot, messages *Hold
+
+	mu sync.Mutex
 	// bytes is the size of the messages, and held the amount of their hold.
 	bytes, held int64
 }
 
-// Up to shortMessageBytes of a call are not recorded: the number of calls bounds these.
-const shortMessageBytes = 2 << 10
+const (
+	// Up to unrecordedBytes of a call are not recorded: the number of calls bounds these.
+	unrecordedBytes = 2 << 10
+	// Messages of up to tinyBytes, such as renewals, may overdraw: others must not end their
+	// stream. A connection may do so while it has less than one part in overdraftDivisor.
+	tinyBytes        = 512
+	overdraftDivisor = 16
+)
 
 // Begin takes one of Streams or Calls, or returns kv.ErrTooManyRequests.
 func (l *Ledger) Begin(ctx context.Context, r Resource) (*Call, error) {
@@ -24,9 +35,12 @@ func (l *Ledger) Begin(ctx context.Context, r Resource) (*Call, error) {
 
 // Reserve comes before a message is read. It returns kv.ErrTooManyRequests if there is no room.
 func (c *Call) Reserve(bytes int) error {
-	if need := c.bytes + int64(bytes); need > max(c.held, shortMessageBytes) {
-		if err := c.messages.Take(need - c.held); err != nil {
-			return err
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if need := c.bytes + int64(bytes); need > max(c.held, unrecordedBytes) {
+		h := c.messages
+		if !h.Try(need-c.held) && (bytes > tinyBytes || !h.isModest() || !h.overdraw(need)) {
+			return h.refuse()
 		}
 		c.held = need
 	}
@@ -34,12 +48,21 @@ func (c *Call) Reserve(bytes int) error {
 	return nil
 }
 
+// isModest reports whether the hold's connection has little enough to overdraw.
+func (h *Hold) isModest() bool {
+	h.account.ledger.mu.Lock()
+	defer h.account.ledger.mu.Unlock()
+	return h.conn != nil && h.conn.held[h.book.resource] < h.book.size/overdraftDivisor
+}
+
 // Charge adds bytes that are in memory already, or with a negative number gives them back. It may
 // follow End.
 func (c *Call) Charge(bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.bytes += int64(bytes)
 	need := c.bytes
-	if need <= shortMessageBytes {
+	if need <= unrecordedBytes {
 		need = 0
 	}
 	if need != c.held {
@@ -48,5 +71,14 @@ func (c *Call) Charge(bytes int) {
 	}
 }
 
-// End gives the slot back, but not the messages.
-func (c *Call) End() { c.slot.Release() }
+// End gives back the slot, and some bytes.
+func (c *Call) End(bytes int) {
+	c.slot.Release()
+	c.Charge(-bytes)
+}
+
+// AwaitMessage waits until there is memory for a request, for as long as a list would. It returns
+// kv.ErrTooManyRequests. It is for protocols whose clients wait while the request is not read.
+func (l *Ledger) AwaitMessage(ctx context.Context, bytes int64) (*Hold, error) {
+	return l.awaitInTime(ctx, Messages, bytes)
+}

@@ -227,3 +227,24 @@ func TestAPIsShareAPort(t *testing.T) {
 		t.Errorf("the holders are %+v", got)
 	}
 }
+
+// Long messages have taken all. Renewals still pass, until their connection has many waiting.
+func TestTinyMessagesOverdraw(t *testing.T) {
+	l := sized(Messages, 1<<20)
+	loud, _ := dial(t, l, "a:1")
+	quiet, _ := dial(t, l, "a:2")
+	l.Open(loud, Messages).Set(1 << 20)
+	for ctx, want := range map[context.Context]int{loud: unrecordedBytes / 64, quiet: 1024} {
+		call, _ := l.Begin(ctx, Calls)
+		passed := 0
+		for call.Reserve(64) == nil {
+			passed++
+		}
+		if call.End(64 * passed); passed != want {
+			t.Errorf("%d pass, not %d", passed, want)
+		}
+	}
+	if total := l.books[Messages].total; total != 1<<20 {
+		t.Errorf("%d bytes are left", total)
+	}
+}

@@ -92,6 +92,8 @@ type watchStream struct {
 	account  *admission.Account
 	// counted has one for each entry of watches, until the stream ends.
 	counted *admission.Hold
+	// longKeys has the memory for the keys of watches, where these exceed shortWatchKeysBytes.
+	longKeys map[kv.WatchID]*admission.Hold
 	// woken gets a value when Next has something to do. open ends with the stream.
 	woken        chan struct{}
 	open         context.Context
@@ -122,7 +124,7 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 		return 0, err
 	}
 	begun := make(chan error, 1)
-	id, err := s.admit(begun)
+	id, err := s.admit(begun, len(req.Start)+len(req.End))
 	if err != nil {
 		return 0, err
 	}
@@ -143,8 +145,14 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	return id, nil
 }
 
+// A watch has up to watchKeyCopies of its keys. watchBytes includes shortWatchKeysBytes of these.
+const (
+	watchKeyCopies      = 3
+	shortWatchKeysBytes = 512
+)
+
 // admit registers a watch, if the caller's share allows another.
-func (s *watchStream) admit(begun chan error) (kv.WatchID, error) {
+func (s *watchStream) admit(begun chan error, keysBytes int) (kv.WatchID, error) {
 	if err := s.account.AwaitRequest(s.hub.node.stopping); err != nil {
 		return 0, err
 	}
@@ -158,11 +166,25 @@ func (s *watchStream) admit(begun chan error) (kv.WatchID, error) {
 	}
 	s.lastID++
 	s.watches[s.lastID] = begun
+	if more := int64(keysBytes - shortWatchKeysBytes); more > 0 {
+		keys, err := s.hub.node.ledger.Take(admission.WithAccount(s.open, s.account),
+			admission.Messages, watchKeyCopies*more)
+		if err != nil {
+			s.forget(s.lastID)
+			return 0, err
+		}
+		if s.longKeys == nil {
+			s.longKeys = map[kv.WatchID]*admission.Hold{}
+		}
+		s.longKeys[s.lastID] = keys
+	}
 	return s.lastID, nil
 }
 
 // forget undoes admit, and reports whether the watch was registered. s.mu is held.
 func (s *watchStream) forget(id kv.WatchID) bool {
+	s.longKeys[id].Release()
+	delete(s.longKeys, id)
 	_, known := s.watches[id]
 	if delete(s.watches, id); known && !s.closed {
 		s.counted.Set(int64(len(s.watches)))
@@ -379,6 +401,9 @@ func (s *watchStream) end() {
 	}
 	s.closed, s.queue = true, nil
 	s.counted.Release()
+	for _, keys := range s.longKeys {
+		keys.Release()
+	}
 	s.unread.Close()
 	s.cancel()
 	s.wake()

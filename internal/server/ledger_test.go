@@ -3,6 +3,9 @@ package server
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
+	"strings"
 	"sync"
 	"testing"
 
@@ -111,6 +114,28 @@ func TestStreamWithTooManyMessagesEnds(t *testing.T) {
 	l.must(create("root", 50<<10))
 	others.Release()
 	l.await(func() bool { return l.held() == kv.Holder{} })
+}
+
+// What a client keeps open counts for it, and is given back.
+func TestLongRequestsAreCounted(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{})
+	long := strings.Repeat("a", 100_000)
+	head := " HTTP/1.1\r\nHost: " + l.address + "\r\nAuthorization: Bearer " + l.tokens["ann"]
+	for _, request := range []string{
+		"POST /v3/kv/put" + head + "\r\nContent-Length: 100000\r\n\r\n{",
+		"POST /v3/watch" + head + "\r\nTransfer-Encoding: chunked\r\n\r\nfffff\r\n\"" + long,
+		"GET /v1/watch?prefix=a" + head + "\r\nLong: " + long + "\r\n\r\n",
+		"GET /v1/watch?prefix=" + long[:7000] + head + "\r\n\r\n",
+	} {
+		conn, err := net.Dial("tcp", l.address)
+		l.must(err)
+		_, err = io.WriteString(conn, request)
+		l.must(err)
+		l.await(func() bool { return l.held().RequestBytes >= int64(len(request)) })
+		l.must(conn.Close())
+		l.await(func() bool { return l.held() == kv.Holder{} })
+	}
 }
 
 // All clients connect, sign in and call at once, as after a restart of their node.

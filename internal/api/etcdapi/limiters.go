@@ -106,11 +106,7 @@ func (c countedCall) Reserve(bytes int) error {
 }
 
 // Release implements grpcserver.Slot.
-func (c countedCall) Release(bytes int, _ codes.Code) {
-	if c.End(); bytes > 0 { // a stream gives its bytes back under its own lock
-		c.Charge(-bytes)
-	}
-}
+func (c countedCall) Release(bytes int, _ codes.Code) { c.End(bytes) }
 
 // wasServed reports whether a call with this code finished in time, and so counts as throughput.
 func wasServed(code codes.Code) bool {

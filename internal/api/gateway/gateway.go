@@ -76,6 +76,7 @@ type Options struct {
 
 // Gateway is the handler that New returns. Close it after the last request.
 type Gateway struct {
+	memory        memory
 	next          http.Handler
 	browserPolicy *browserPolicy
 	origins       []string
@@ -106,7 +107,7 @@ func New(opts Options) (*Gateway, error) {
 	return &Gateway{
 		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
 		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
-		claimConn: opts.ClaimConn, noServices: opts.NoServices,
+		claimConn: opts.ClaimConn, noServices: opts.NoServices, memory: memory{opts.Ledger},
 	}, nil
 }
 
@@ -126,6 +127,9 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	} else if why := g.browserPolicy.refusal(r); why != "" {
 		refusePage(w, r, why)
+		return
+	}
+	if !g.memory.holdHeader(w, r) {
 		return
 	}
 	path := currentPath(r.URL.Path)
@@ -171,7 +175,7 @@ func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path stri
 		r = r.Clone(r.Context())
 		r.URL.Path, r.URL.RawPath = path, ""
 	}
-	if longRunning[strings.TrimPrefix(path, servicesPath)] {
+	if isLongRunning(path) {
 		clearDeadlines(w)
 	}
 	g.services.ServeHTTP(w, r)
@@ -184,14 +188,18 @@ func (g *Gateway) admitConn(w http.ResponseWriter, r *http.Request) *http.Reques
 	}
 	r, err := g.claimConn(r)
 	if err != nil {
-		w.Header().Set("Connection", "close")
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusTooManyRequests)
-		refusal := map[string]any{"code": codes.ResourceExhausted, "message": err.Error()}
-		_ = json.NewEncoder(w).Encode(refusal)
+		refuseAsTooMany(w, err)
 		return nil
 	}
 	return r
+}
+
+func refuseAsTooMany(w http.ResponseWriter, err error) {
+	w.Header().Set("Connection", "close")
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusTooManyRequests)
+	refusal := map[string]any{"code": codes.ResourceExhausted, "message": err.Error()}
+	_ = json.NewEncoder(w).Encode(refusal)
 }
 
 // awaitOpen waits for Options.Opened. It returns false if ctx ends first.
@@ -215,6 +223,8 @@ func clearDeadlines(w http.ResponseWriter) {
 	_ = control.SetWriteDeadline(time.Time{})
 	_ = control.EnableFullDuplex()
 }
+
+func isLongRunning(path string) bool { return longRunning[strings.TrimPrefix(path, servicesPath)] }
 
 // longRunning lists the streaming and blocking calls.
 var longRunning = map[string]bool{

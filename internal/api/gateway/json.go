@@ -32,11 +32,16 @@ func newJSON(messageBytesMax int) *boundedJSON {
 
 // NewDecoder implements runtime.Marshaler.
 func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
-	bounded := &boundedReader{r: r}
+	bounded := &boundedReader{r: r, most: j.messageBytesMax}
+	bounded.counted, _ = r.(*countedBody)
 	decoder := j.HTTPBodyMarshaler.NewDecoder(bounded)
 	return runtime.DecoderFunc(func(v any) error {
-		bounded.left = j.messageBytesMax
-		return readable(decoder.Decode(v))
+		bounded.read = 0
+		err := decoder.Decode(v)
+		if bounded.counted != nil {
+			bounded.counted.endMessage(bounded.read, err)
+		}
+		return readable(err)
 	})
 }
 
@@ -71,11 +76,13 @@ func readable(err error) error {
 	return err
 }
 
-// boundedReader reads at most left bytes, and skips a leading byte order mark.
+// boundedReader limits the bytes that are read for a message, and skips a leading byte order mark.
 type boundedReader struct {
-	r     io.Reader
-	left  int
-	begun bool
+	r io.Reader
+	// counted is r, or nil.
+	counted    *countedBody
+	read, most int
+	begun      bool
 }
 
 // bom is the byte order mark with which some editors start a file.
@@ -85,10 +92,15 @@ var errMessageTooLarge = errors.New(rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTo
 
 // Read implements io.Reader.
 func (b *boundedReader) Read(p []byte) (int, error) {
-	if b.left <= 0 {
+	if b.read >= b.most {
 		return 0, errMessageTooLarge
 	}
-	p = p[:min(len(p), b.left)]
+	if b.counted != nil {
+		if err := b.counted.cover(b.read); err != nil {
+			return 0, err
+		}
+	}
+	p = p[:min(len(p), b.most-b.read)]
 	n, err := b.r.Read(p)
 	if !b.begun && n > 0 {
 		b.begun = true
@@ -99,6 +111,6 @@ func (b *boundedReader) Read(p []byte) (int, error) {
 		}
 		n = copy(p, bytes.TrimPrefix(p[:n], bom))
 	}
-	b.left -= n
+	b.read += n
 	return n, err
 }

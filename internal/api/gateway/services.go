@@ -26,7 +26,8 @@ func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 			return nil, err
 		}
 	}
-	return newWebsockets(mux, messageBytesMax(opts)), nil
+	counted := memory{opts.Ledger}.countBodies(mux, messageBytesMax(opts))
+	return newWebsockets(counted, messageBytesMax(opts)), nil
 }
 
 // messageBytesMax returns the size limit of a JSON request message. Base64 makes bytes a

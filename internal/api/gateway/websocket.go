@@ -3,9 +3,11 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/gorilla/websocket"
 )
@@ -93,16 +95,23 @@ func (s *websockets) serveSocket(conn *websocket.Conn, r *http.Request) {
 	reading.Wait()
 }
 
-// readMessages writes messages as lines, until there are no more or nobody reads
-// them.
+// messagePartBytes is how far a socket reads ahead of the decoder, which waits for its memory.
+const messagePartBytes = 4 << 10
+
+// readMessages writes messages as lines, until the socket ends. Once nobody reads them it goes on,
+// to notice that end.
 func readMessages(conn *websocket.Conn, to *io.PipeWriter) {
+	part := make([]byte, messagePartBytes)
 	for {
-		_, message, err := conn.ReadMessage()
-		if err != nil {
-			_ = to.Close()
-			return
+		_, message, err := conn.NextReader()
+		if err == nil {
+			_, err = io.CopyBuffer(to, message, part)
 		}
-		if _, err := to.Write(append(message, '\n')); err != nil {
+		if err == nil {
+			_, err = to.Write([]byte{'\n'})
+		}
+		if err != nil && !errors.Is(err, io.ErrClosedPipe) {
+			_ = to.Close()
 			return
 		}
 	}
@@ -118,6 +127,9 @@ type socketWriter struct {
 
 // Header implements http.ResponseWriter.
 func (a *socketWriter) Header() http.Header { return a.header }
+
+// SetReadDeadline is for http.ResponseController.
+func (a *socketWriter) SetReadDeadline(at time.Time) error { return a.conn.SetReadDeadline(at) }
 
 // WriteHeader implements http.ResponseWriter.
 func (a *socketWriter) WriteHeader(int) {}

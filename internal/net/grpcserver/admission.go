@@ -30,13 +30,14 @@ func (e ConnRefusedError) Error() string { return string(e) }
 // Slot accounts for an admitted call until it ends, and for its messages. Its methods must not
 // block.
 type Slot interface {
-	// Reserve is called with the length of a request before it is read. An error fails a unary
-	// call, and resets a stream.
+	// Reserve is called with the length of a message before it is read, or with that of long
+	// metadata. An error fails the call; for a message of a stream it resets that.
 	Reserve(bytes int) error
 	// Charge adds bytes that are in memory already: a unary response, or a decompressed unary
 	// request. It gives back those of a stream's messages, also after Release.
 	Charge(bytes int)
-	// Release ends the call. bytes is what a unary call has passed to Reserve and Charge.
+	// Release ends the call. bytes is the total passed to Reserve and Charge, except for the
+	// messages of a stream.
 	Release(bytes int, code codes.Code)
 }
 
@@ -70,18 +71,27 @@ func LimitCharge(ctx context.Context, bytes int) {
 	}
 }
 
-// admit asks the Admitter, if there is one.
-func (c *conn) admit(r *request) (Slot, error) {
+// shortHeaderBytes is the metadata that a call has without counting it.
+const shortHeaderBytes = 4 << 10
+
+// admit asks the Admitter, if there is one, and reserves long metadata.
+func (c *conn) admit(r *request) (a admission, err error) {
 	admitter := c.server.opts.Admitter
 	if admitter == nil {
-		return nil, nil
+		return a, nil
 	}
-	slot, err := admitter.Admit(r.ctx, r.method.path, r.md)
+	a.slot, err = admitter.Admit(r.ctx, r.method.path, r.md)
 	if refusal, ok := errors.AsType[ConnRefusedError](err); ok {
 		c.drain()
-		return nil, status.Error(codes.ResourceExhausted, refusal.Error())
+		return a, status.Error(codes.ResourceExhausted, refusal.Error())
 	}
-	return slot, err
+	if err == nil && a.slot != nil && r.headerBytes > shortHeaderBytes {
+		if err = a.slot.Reserve(r.headerBytes); err != nil {
+			a.slot.Release(0, statusOf(err).Code())
+		}
+		a.bytes = r.headerBytes
+	}
+	return a, err
 }
 
 // refuseAdmission responds with the error of the Admitter.
@@ -146,6 +156,7 @@ func (st *stream) dropMessages() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	st.unreserve(in.reserved)
+	in.stopTimer()
 	in.messages, in.partial, in.failure = nil, nil, context.Canceled
 }
 

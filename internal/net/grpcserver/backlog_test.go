@@ -3,10 +3,14 @@ package grpcserver_test
 import (
 	"bytes"
 	"io"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
 
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -32,5 +36,27 @@ func TestQueuedRequestsAreBounded(t *testing.T) {
 		r.must(r.conn.Close())
 		synctest.Wait()
 		limit.check(t, 0, map[codes.Code]int{codes.Canceled: 3})
+	})
+}
+
+// A stream counts long metadata and the length of its message, and ends if the rest does not come.
+func TestUnfinishedMessageEndsItsStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := &fakeLimit{most: 1 << 20, ended: map[codes.Code]int{}}
+		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
+		r := rawFrames(t, dial())
+		r.greet()
+		go func() { _, _ = io.Copy(io.Discard, r.conn) }()
+		long := hpack.HeaderField{Name: "long", Value: strings.Repeat("a", 5000)}
+		r.headers(1, false, append(slices.Clone(chatFields), long))
+		r.must(r.WriteData(1, false, []byte{0, 0, 1, 0, 0, 1}))
+		time.Sleep(19 * time.Second)
+		limit.mu.Lock()
+		if limit.live < 5000+1<<16 {
+			t.Errorf("%d bytes are counted", limit.live)
+		}
+		limit.mu.Unlock()
+		time.Sleep(2 * time.Second)
+		limit.check(t, 0, map[codes.Code]int{codes.Canceled: 1})
 	})
 }

@@ -99,7 +99,9 @@ func (s serverStream) RecvMsg(message any) error {
 	if err != nil {
 		return err
 	}
-	defer next.release()
+	if cap(next.bytes) > smallBytes { // others are not from a pool
+		defer next.release()
+	}
 	data, err := s.decompress(next)
 	if err != nil {
 		return err

@@ -39,9 +39,8 @@ type input struct {
 	// windowUsed are bytes that were received and not yet returned to the stream's
 	// window, windowToReturn the part that may be returned.
 	windowUsed, windowToReturn int
-	// arrived wakes a handler that waits for messages. It is nil for unary calls, which
-	// have messageTimer instead: it fails the call if its message is not complete in
-	// time.
+	// arrived wakes a handler that waits for messages. It is nil for unary calls.
+	// messageTimer ends the call if a message is not complete in time.
 	arrived      chan struct{}
 	messageTimer *time.Timer
 }
@@ -95,6 +94,7 @@ func (st *stream) data(part []byte, size int, endStream bool) {
 	for len(part) > 0 && in.failure == nil {
 		part = st.assemble(part)
 	}
+	st.timePartialMessage()
 	failure, grant, refused := in.failure, st.takeWindowToReturn(endStream), in.refused
 	in.mu.Unlock()
 	if refused {
@@ -137,7 +137,11 @@ func (st *stream) assemble(part []byte) (rest []byte) {
 		in.addBody(part)
 		return nil
 	}
-	if in.partial == nil {
+	switch {
+	case in.partial != nil:
+	case st.method.unary == nil:
+		in.partial = new(buffer) // it may wait for long, and a pooled one may be much larger
+	default:
 		in.partial = newBuffer()
 	}
 	b := in.partial
@@ -167,6 +171,9 @@ func (st *stream) assemble(part []byte) (rest []byte) {
 	b.bytes, rest = append(b.bytes, part[:n]...), part[n:]
 	if len(b.bytes) == messageHeadBytes+size {
 		in.partial = nil
+		if st.method.unary == nil {
+			in.stopTimer()
+		}
 		st.addMessage(b)
 	}
 	return rest
@@ -291,6 +298,7 @@ func (st *stream) nextMessage() (*buffer, error) {
 			st.unreserve(bufferBytes + len(message.bytes) - messageHeadBytes)
 			clear(in.messages[:1])
 			in.messages = in.messages[1:]
+			st.timePartialMessage()
 			grant := st.takeWindowToReturn(ended)
 			in.mu.Unlock()
 			if grant > 0 {
@@ -317,7 +325,7 @@ func (st *stream) nextMessage() (*buffer, error) {
 	}
 }
 
-// messageTimeout is how long a client may take to send the message of a unary call. The
+// messageTimeout is how long a client may take to send a message. The
 // message counts in the Slot from its first byte on, at the expense of other calls.
 const messageTimeout = 20 * time.Second
 
@@ -344,9 +352,20 @@ func (st *stream) startMessageTimer() {
 	})
 }
 
+// timePartialMessage ends a stream whose handler waits for the rest of a message for too long.
+// Behind other messages the client may have no window for it. in.mu is held.
+func (st *stream) timePartialMessage() {
+	in := &st.input
+	if st.method.unary == nil && in.partial != nil && len(in.messages) == 0 &&
+		in.messageTimer == nil {
+		in.messageTimer = time.AfterFunc(messageTimeout, st.endUnread)
+	}
+}
+
 // stopTimer stops messageTimer. in.mu is held.
 func (in *input) stopTimer() {
 	if in.messageTimer != nil {
 		in.messageTimer.Stop()
+		in.messageTimer = nil
 	}
 }

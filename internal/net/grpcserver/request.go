@@ -24,6 +24,8 @@ type request struct {
 	timeout   time.Duration
 	ctx       context.Context
 	md        metadata.MD
+	// headerBytes is the size of the header, as HTTP/2 counts it.
+	headerBytes int
 	// refusal is the response if the call can't be served, otherwise nil.
 	refusal []byte
 	// http is nil unless the request is relayed.
@@ -156,6 +158,7 @@ func (c *conn) requestOf(h *requestHeader) request {
 		hasTimeout: h.timeoutText != "", timeout: h.timeout,
 	}
 	r.ctx, r.md = c.requestContext()
+	r.headerBytes = h.bytes
 	return r
 }
 

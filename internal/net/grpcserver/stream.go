@@ -64,12 +64,12 @@ func (c *conn) openStream(id uint32, endStream bool, r request) {
 		c.refuse(id, endStream, r.refusal)
 		return
 	}
-	slot, err := c.admit(&r)
+	admitted, err := c.admit(&r)
 	if err != nil {
 		c.refuseAdmission(id, endStream, err)
 		return
 	}
-	st := &stream{conn: c, id: id, method: r.method, admission: admission{slot: slot}}
+	st := &stream{conn: c, id: id, method: r.method, admission: admitted}
 	st.values = r.ctx
 	st.input.gzipped = r.gzipped
 	if r.hasTimeout {

@@ -1,0 +1,111 @@
+package gateway
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/admission"
+)
+
+const (
+	// A decoder keeps up to bufferCopies times its longest message.
+	bufferCopies = 2
+	// messageTimeout is how long a client may take for a message that has its memory.
+	messageTimeout = 20 * time.Second
+)
+
+// countedBody waits for the memory of a long message before it reads on, and so does its client.
+type countedBody struct {
+	io.ReadCloser
+	ledger  *admission.Ledger
+	request context.Context
+	// control is nil if the server's own deadline applies.
+	control *http.ResponseController
+	// most is the length that a message may reach, and covered the one that has its memory.
+	most, covered int
+	held          *admission.Hold
+	// isTimed is set from a reservation until the end of its message.
+	isTimed bool
+}
+
+// countBodies returns next, with the memory of its requests' bodies in the ledger.
+func (m memory) countBodies(next http.Handler, messageBytesMax int) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		b := &countedBody{
+			ReadCloser: r.Body, ledger: m.ledger, request: r.Context(),
+			most: messageBytesMax, covered: shortMessageBytes,
+		}
+		if _, isSocket := w.(*socketWriter); isSocket || isLongRunning(r.URL.Path) {
+			b.control = http.NewResponseController(w)
+		}
+		if r.ContentLength >= 0 {
+			b.most = int(min(r.ContentLength, int64(b.most)))
+			if err := b.cover(b.most); err != nil { // here it can still have its own status
+				refuseAsTooMany(w, err)
+				return
+			}
+		}
+		r = r.WithContext(r.Context())
+		r.Body = b
+		next.ServeHTTP(w, r)
+	})
+}
+
+// cover is called with the length of a message so far. It reserves all that the message may need
+// at once, since readers that wait with a part could wait for each other.
+func (b *countedBody) cover(length int) (err error) {
+	if length <= b.covered {
+		return nil
+	}
+	b.held.Release()
+	if b.held, err = b.ledger.AwaitMessage(b.request, bufferCopies*int64(b.most)); err != nil {
+		return err
+	}
+	b.held.ReleaseAfter(b.request)
+	b.covered, b.isTimed = b.most, true
+	b.setDeadline(time.Now().Add(messageTimeout))
+	return nil
+}
+
+// endMessage gives back what a message has not needed. No other follows an error.
+func (b *countedBody) endMessage(length int, err error) {
+	if pipe, isSocket := b.ReadCloser.(*io.PipeReader); isSocket && err != nil {
+		_ = pipe.Close()
+	}
+	if !b.isTimed {
+		return
+	}
+	// A little more is covered, or each slightly longer message would reserve again.
+	b.covered, b.isTimed = min(max(length+length/4, shortMessageBytes), b.most), false
+	if b.held.Set(bufferCopies * int64(b.covered)); b.request.Err() != nil {
+		b.held.Release()
+	}
+	b.setDeadline(time.Time{})
+}
+
+func (b *countedBody) setDeadline(at time.Time) {
+	if b.control != nil && b.request.Err() == nil { // else the connection may have its next request
+		_ = b.control.SetReadDeadline(at) // it fails only without a connection
+	}
+}
+
+// holdHeader reserves the memory of a long header until the request ends. If it returns false, it
+// has answered.
+func (m memory) holdHeader(w http.ResponseWriter, r *http.Request) bool {
+	bytes := len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, value := range values {
+			bytes += len(name) + len(value)
+		}
+	}
+	if bytes <= shortMessageBytes {
+		return true
+	}
+	held, err := m.ledger.Take(r.Context(), admission.Messages, bufferCopies*int64(bytes))
+	if held.ReleaseAfter(r.Context()); err != nil {
+		refuseAsTooMany(w, err)
+	}
+	return err == nil
+}
