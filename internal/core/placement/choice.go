@@ -94,7 +94,7 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 	if c.reports.answered[id] == nil {
 		return c.reports.reached[id] || id == c.joining
 	}
-	return c.reports.hasSpace(id, c.comingBytes[id]+roomFor(size))
+	return !c.reports.hasSpaceAlarm(id) && c.reports.hasSpace(id, c.comingBytes[id]+roomFor(size))
 }
 
 // rank is the lower the better a node suits a replica: it is known not to get full, its zone has
@@ -102,8 +102,6 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	st, doubt, sharing := c.reports.answered[id], 0, 0
 	switch {
-	case c.reports.hasSpaceAlarm(id):
-		doubt = 3
 	case !c.reports.isFit(id) && id != c.joining:
 		doubt = 2
 	case st != nil && c.reports.fill(id, c.comingBytes[id]+size) > fillMax:

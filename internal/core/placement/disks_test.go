@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -154,6 +155,9 @@ func TestNodeWithAlarmGetsNoShard(t *testing.T) {
 	next, err := w.m.AddTenant("t", 0, r, map[kv.NodeID]kv.Incarnation{1: 1, 2: 1, 3: 1, 4: 1})
 	if err != nil || slices.Contains(next.Tenants[0].Nodes, 4) {
 		t.Errorf("a new tenant is on %v: %v", next.Tenants, err)
+	}
+	if _, err := w.m.Leave(3, r); !errors.Is(err, kv.ErrNoSpace) {
+		t.Errorf("a node that could only hand over to it leaves: %v", err)
 	}
 	if s := &w.m.Shards[0]; r.staysRoomy(4, s, 0) || !w.told().staysRoomy(4, s, 0) {
 		t.Error("the alarm does not decide whether it gets replicas for balance")
