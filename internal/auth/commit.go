@@ -27,10 +27,12 @@ func (k *Keeper) Change(ctx context.Context, c Change) error {
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
+	var repeated []kv.ShardID
 	made, err := k.commit(ctx, func(v *view) (Tables, error) {
 		if err := k.requireRoot(ctx, "change users and roles"); err != nil {
 			return Tables{}, err
 		}
+		repeated = k.repeatedIn(c) // first, since c may keep the results of its last call
 		after, err := c(v.tables)
 		if err == nil && v.tables.Enabled && !after.Enabled && tenancy.HasJobs(v.shards) {
 			err = kv.Invalid("authentication can't be disabled while a tenant is being created")
@@ -50,16 +52,17 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		return nil
 	case errors.Is(err, errUnchanged):
 		// Another caller may have made the same change just now.
-		return k.awaitViews(ctx, revocation{v.version, v.since, len(v.tables.Tenants) > 0, nil})
+		again := revocation{v.version, v.since, len(v.tables.Tenants) > 0, repeated}
+		return k.awaitViews(ctx, again)
 	case err != nil:
 		return err
 	}
 	done := time.Now()
 	_, err = k.fetch(ctx, k.fetches.Load())
 	narrows, tenants := narrowing(&v.tables, made.after)
-	if narrows && (err != nil || !k.hasOnlyView(ctx)) {
+	if (narrows || len(repeated) > 0) && (err != nil || !k.hasOnlyView(ctx)) {
 		hasTenants := len(v.tables.Tenants)+len(made.after.Tenants) > 0
-		r := revocation{made.version, done, hasTenants, tenants}
+		r := revocation{made.version, done, hasTenants, append(tenants, repeated...)}
 		if err := k.awaitViews(ctx, r); err != nil {
 			return err
 		}

@@ -48,7 +48,7 @@ type revocation struct {
 // views have expired. A tenant's users renew leases by an expired view too, while most nodes of the
 // tenant have no newer one. So these must confirm it first, or the error is errUnreached.
 func (k *Keeper) awaitViews(ctx context.Context, r revocation) error {
-	expiry, unreached := r.at.Add(ViewTTL), r.tenants
+	expiry, unreached := r.at.Add(ViewTTL), []kv.ShardID(nil)
 	if r.ask && k.host != nil {
 		var allKnow bool
 		if allKnow, expiry, unreached = k.askWhoKnows(ctx, r); allKnow {
@@ -121,4 +121,34 @@ func (k *Keeper) holdsForMost(shard kv.ShardID, holds func(kv.NodeID) bool) bool
 	}
 	others := slices.DeleteFunc(slices.Clone(s.Nodes), holds)
 	return 2*len(others) < len(s.Nodes)
+}
+
+// widerMax is the number of revocations whose repeats a node recognizes.
+const widerMax = 4
+
+// keepWider keeps the tables of a view, if the next revokes something in a tenant. It may be nil.
+func (k *Keeper) keepWider(before, after *view) {
+	if before == nil || before.version == after.version || len(after.tables.Tenants) == 0 {
+		return
+	}
+	if _, tenants := narrowing(&before.tables, &after.tables); len(tenants) > 0 {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.wider = append(slices.Clone(k.wider[max(len(k.wider)-widerMax+1, 0):]), &before.tables)
+	}
+}
+
+// repeatedIn returns the tenants in which a change would revoke something if they have missed the
+// last revocations. A command that is repeated after errUnreached must wait for them again.
+func (k *Keeper) repeatedIn(c Change) (tenants []kv.ShardID) {
+	k.mu.Lock()
+	wider := k.wider
+	k.mu.Unlock()
+	for _, before := range wider {
+		if after, err := c(*before); err == nil {
+			_, more := narrowing(before, &after)
+			tenants = append(tenants, more...)
+		}
+	}
+	return tenants
 }

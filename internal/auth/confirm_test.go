@@ -69,7 +69,8 @@ func TestUnreachedTenantCanBeDeleted(t *testing.T) {
 	})
 }
 
-// A node of the tenant restarts without users. It counts for one that has what it has known.
+// A node of the tenant restarts without users. It counts for a node that has what it has known,
+// and takes the users from there.
 func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 	for _, missed := range []uint64{0, 1} {
 		inHosting(t, func(h *hostCluster) {
@@ -80,8 +81,9 @@ func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 			defer restarted.Close()
 			h.mortal.apart.Store(false)
 			<-time.After(time.Second)
-			if err := renew(); (err == nil) != (missed == 0) {
-				t.Errorf("after %d missed changes: %v", missed, err)
+			knows := restarted.KnownRevision() > 0
+			if err := renew(); (err == nil) != (missed == 0) || knows != (missed == 0) {
+				t.Errorf("after %d missed changes: %v; it has users: %t", missed, err, knows)
 			}
 		})
 	}
@@ -91,3 +93,16 @@ func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 type forgetfulHost struct{ *mortalHost }
 
 func (forgetfulHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, false }
+
+func TestRepeatedRevocationFailsAgain(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.change(auth.GrantPermission("reader", auth.NewPermission(kv.Range{}, auth.ReadWrite)))
+		h.cutOffWithLease(1)
+		for _, c := range []auth.Change{
+			auth.RevokeRole("alice", "reader"), auth.DeleteRole("reader"),
+		} {
+			h.is(h.there.Change(h.by("root"), c), kv.ErrUncertain)
+		}
+		h.is(h.there.Change(h.by("root"), auth.AddUser("bob", nil)), nil)
+	})
+}

@@ -71,6 +71,8 @@ type Keeper struct {
 	watches map[*guardedWatches]struct{}
 	// comparedAt has the last time at which a node had no tables that this one lacks.
 	comparedAt map[kv.NodeID]time.Time
+	// wider has the tables from before the last revocations in tenants, which these may still use.
+	wider []*Tables
 }
 
 // NewKeeper starts polling the users and roles. The caller has to call Close.
@@ -274,7 +276,7 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 func (k *Keeper) install(v *view) {
 	k.recheckWatches(v) // first, since the new view lets them send what they hold
 	k.updateAccounts(v)
-	k.known.Store(v)
+	k.keepWider(k.known.Swap(v), v)
 	k.recheckWatches(v) // also those that were added meanwhile
 	k.noteAuth(v)
 }

@@ -33,18 +33,18 @@ func (k *Keeper) answerEnabled(query []byte) []byte {
 // and renew leases, and a view without authentication does not expire. So it asks the nodes that it
 // does reach for newer tables. These are not confirmed, and allow only what an expired view does.
 func (k *Keeper) askPeers(ctx context.Context) {
-	v, began := k.known.Load(), time.Now()
-	if k.host == nil || v == nil {
+	if k.host == nil {
 		return
 	}
-	for _, a := range k.host.AskAll(ctx, enabledTopic, binary.AppendUvarint(nil, v.version)) {
+	began, query := time.Now(), binary.AppendUvarint(nil, k.knownVersion())
+	for _, a := range k.host.AskAll(ctx, enabledTopic, query) {
 		noted, n := binary.Uvarint(a.Data)
 		if n <= 0 {
 			continue
 		}
 		if err := k.installNewer(a.Data[n:]); err != nil {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
-		} else if noted != 0 && noted <= k.known.Load().version { // a restart may lose the tables
+		} else if noted != 0 && noted <= k.knownVersion() { // a restart may lose the tables
 			k.mu.Lock()
 			k.comparedAt[a.Node] = later(k.comparedAt[a.Node], began)
 			k.mu.Unlock()
@@ -52,6 +52,15 @@ func (k *Keeper) askPeers(ctx context.Context) {
 	}
 }
 
+// knownVersion returns that of the view, 0 without one.
+func (k *Keeper) knownVersion() uint64 {
+	if v := k.known.Load(); v != nil {
+		return v.version
+	}
+	return 0
+}
+
+// installNewer installs a peer's tables, unless this node has known newer ones.
 func (k *Keeper) installNewer(answer []byte) error {
 	version, n := binary.Uvarint(answer)
 	if n <= 0 {
@@ -64,7 +73,7 @@ func (k *Keeper) installNewer(answer []byte) error {
 	next.since = time.Now()
 	k.installing <- struct{}{}
 	defer func() { <-k.installing }()
-	if version > k.known.Load().version {
+	if version > k.knownVersion() && version >= k.noted.Load() {
 		k.install(next)
 	}
 	return nil

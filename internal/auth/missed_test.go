@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // TestMissedEnableIsLearnedFromPeers has a node that reaches another, but not the system shard.
@@ -33,10 +34,12 @@ func TestMissedEnableIsLearnedFromPeers(t *testing.T) {
 	})
 }
 
-// laggingHost has a replica of the system shard without any users.
+// laggingHost has a replica of the system shard without any users, and reaches no peer.
 type laggingHost struct{ *mortalHost }
 
 func (laggingHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, true }
+
+func (laggingHost) AskAll(context.Context, string, []byte) []meter.Answer { return nil }
 
 func TestRestartRemembersEnable(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
