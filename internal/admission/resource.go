@@ -14,7 +14,7 @@ const (
 	// Answers are those of up to one page, LongAnswers those of several.
 	Answers Resource = iota
 	LongAnswers
-	// Messages are the requests that no port counts, long headers, and the long keys of watches.
+	// Messages are the requests that no port counts, and long headers.
 	Messages
 	Events
 	// Guesses are the gets that are read without memory, to learn their length.

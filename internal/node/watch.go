@@ -92,7 +92,7 @@ type watchStream struct {
 	account  *admission.Account
 	// counted has one for each entry of watches, until the stream ends.
 	counted *admission.Hold
-	// longKeys has the memory for the keys of watches, where these exceed shortWatchKeysBytes.
+	// longKeys has the further watches that one counts as, if its keys exceed shortWatchKeysBytes.
 	longKeys map[kv.WatchID]*admission.Hold
 	// woken gets a value when Next has something to do. open ends with the stream.
 	woken        chan struct{}
@@ -168,7 +168,7 @@ func (s *watchStream) admit(begun chan error, keysBytes int) (kv.WatchID, error)
 	s.watches[s.lastID] = begun
 	if more := int64(keysBytes - shortWatchKeysBytes); more > 0 {
 		keys, err := s.hub.node.ledger.Take(admission.WithAccount(s.open, s.account),
-			admission.Messages, watchKeyCopies*more)
+			admission.Watches, 1+watchKeyCopies*more/watchBytes)
 		if err != nil {
 			s.forget(s.lastID)
 			return 0, err

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -126,7 +127,7 @@ func TestLongRequestsAreCounted(t *testing.T) {
 		"POST /v3/kv/put" + head + "\r\nContent-Length: 100000\r\n\r\n{",
 		"POST /v3/watch" + head + "\r\nTransfer-Encoding: chunked\r\n\r\nfffff\r\n\"" + long,
 		"GET /v1/watch?prefix=a" + head + "\r\nLong: " + long + "\r\n\r\n",
-		"GET /v1/watch?prefix=" + long[:7000] + head + "\r\n\r\n",
+		http2.ClientPreface + unfinishedHeader(),
 	} {
 		conn, err := net.Dial("tcp", l.address)
 		l.must(err)
@@ -136,6 +137,33 @@ func TestLongRequestsAreCounted(t *testing.T) {
 		l.must(conn.Close())
 		l.await(func() bool { return l.held() == kv.Holder{} })
 	}
+}
+
+// unfinishedHeader returns the frames that begin a connection and a long header.
+func unfinishedHeader() string {
+	var frames strings.Builder
+	f, part := http2.NewFramer(&frames, nil), make([]byte, 16<<10)
+	_ = errors.Join( // a Builder never fails
+		f.WriteSettings(),
+		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: part}),
+		f.WriteContinuation(1, false, part), f.WriteContinuation(1, false, part))
+	return frames.String()
+}
+
+func TestLongKeyCountsAsManyWatches(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{})
+	ctx, conn := l.dial("ann")
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	l.must(err)
+	l.must(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 100<<10)},
+	}}))
+	l.await(func() bool { return l.held().Watches > 150 })
+	l.must(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{
+		CancelRequest: &pb.WatchCancelRequest{},
+	}}))
+	l.await(func() bool { return l.held().Watches == 0 })
 }
 
 // All clients connect, sign in and call at once, as after a restart of their node.

@@ -41,7 +41,7 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 			MinTime: opts.KeepaliveMinTime, Interval: opts.KeepaliveInterval,
 			Timeout: opts.KeepaliveTimeout,
 		},
-		Admitter: admitter, HasStalled: admitter.hasStalled,
+		Admitter: admitter, HasStalled: admitter.hasStalled, HoldHeader: a.limiters.holdHeader,
 		ConnContext: opts.ConnContext, DialHTTP: opts.DialHTTP, Opened: opts.Opened,
 	})
 	wrapped := middleware{

@@ -78,6 +78,13 @@ func (r *limiters) admit(
 	return countedCall{call}, nil
 }
 
+// holdHeader is grpcserver.Options.HoldHeader.
+func (r *limiters) holdHeader(ctx context.Context, bytes int) error {
+	held, err := r.ledger.Take(ctx, admission.Messages, int64(bytes))
+	held.ReleaseAfter(ctx)
+	return err
+}
+
 // portSlot is the grpcserver.Slot of a read or a write.
 type portSlot struct{ *admission.Ticket }
 

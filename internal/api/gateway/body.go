@@ -2,11 +2,17 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"time"
 
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const (
@@ -21,6 +27,8 @@ type countedBody struct {
 	io.ReadCloser
 	ledger  *admission.Ledger
 	request context.Context
+	// refuse ends the request, whose handler would take a refusal for the end of its messages.
+	refuse context.CancelCauseFunc
 	// control is nil if the server's own deadline applies.
 	control *http.ResponseController
 	// most is the length that a message may reach, and covered the one that has its memory.
@@ -33,8 +41,10 @@ type countedBody struct {
 // countBodies returns next, with the memory of its requests' bodies in the ledger.
 func (m memory) countBodies(next http.Handler, messageBytesMax int) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, refuse := context.WithCancelCause(r.Context())
+		defer refuse(nil)
 		b := &countedBody{
-			ReadCloser: r.Body, ledger: m.ledger, request: r.Context(),
+			ReadCloser: r.Body, ledger: m.ledger, request: ctx, refuse: refuse,
 			most: messageBytesMax, covered: shortMessageBytes,
 		}
 		if _, isSocket := w.(*socketWriter); isSocket || isLongRunning(r.URL.Path) {
@@ -42,12 +52,12 @@ func (m memory) countBodies(next http.Handler, messageBytesMax int) http.Handler
 		}
 		if r.ContentLength >= 0 {
 			b.most = int(min(r.ContentLength, int64(b.most)))
-			if err := b.cover(b.most); err != nil { // here it can still have its own status
+			if err := b.cover(b.most); err != nil {
 				refuseAsTooMany(w, err)
 				return
 			}
 		}
-		r = r.WithContext(r.Context())
+		r = r.WithContext(ctx)
 		r.Body = b
 		next.ServeHTTP(w, r)
 	})
@@ -61,6 +71,7 @@ func (b *countedBody) cover(length int) (err error) {
 	}
 	b.held.Release()
 	if b.held, err = b.ledger.AwaitMessage(b.request, bufferCopies*int64(b.most)); err != nil {
+		b.refuse(err)
 		return err
 	}
 	b.held.ReleaseAfter(b.request)
@@ -89,6 +100,25 @@ func (b *countedBody) setDeadline(at time.Time) {
 	if b.control != nil && b.request.Err() == nil { // else the connection may have its next request
 		_ = b.control.SetReadDeadline(at) // it fails only without a connection
 	}
+}
+
+// statusOf is a runtime.StreamErrorHandlerFunc that knows of refused bodies.
+func statusOf(ctx context.Context, err error) *status.Status {
+	if cause := context.Cause(ctx); errors.Is(cause, kv.ErrTooManyRequests) {
+		return status.New(codes.ResourceExhausted, cause.Error())
+	}
+	return status.Convert(err)
+}
+
+// answerError is the runtime.ErrorHandlerFunc that does.
+func answerError(
+	ctx context.Context, mux *runtime.ServeMux, form runtime.Marshaler, w http.ResponseWriter,
+	r *http.Request, err error,
+) {
+	if errors.Is(context.Cause(ctx), kv.ErrTooManyRequests) {
+		err = statusOf(ctx, err).Err()
+	}
+	runtime.DefaultHTTPErrorHandler(ctx, mux, form, w, r, err)
 }
 
 // holdHeader reserves the memory of a long header until the request ends. If it returns false, it

@@ -15,7 +15,8 @@ import (
 // newServices returns the handler for /v3/, which forwards calls over conn.
 func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 	mux := runtime.NewServeMux(
-		runtime.WithIncomingHeaderMatcher(metadataKey),
+		runtime.WithIncomingHeaderMatcher(metadataKey), runtime.WithErrorHandler(answerError),
+		runtime.WithStreamErrorHandler(statusOf),
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSON(messageBytesMax(opts))))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
 		gw.RegisterKVHandler, gw.RegisterWatchHandler, gw.RegisterLeaseHandler,

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/api/gateway"
 	"github.com/miruvor/miruvor/internal/auth"
@@ -158,7 +159,9 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-func newGateway(t *testing.T) (*ailing, *gateway.Gateway) {
+func newGateway(t *testing.T) (*ailing, *gateway.Gateway) { return newGatewayWith(t, nil) }
+
+func newGatewayWith(t *testing.T, ledger *admission.Ledger) (*ailing, *gateway.Gateway) {
 	t.Helper()
 	store := &ailing{Store: kvfake.New()}
 	limits := kv.DefaultLimits
@@ -171,7 +174,7 @@ func newGateway(t *testing.T) (*ailing, *gateway.Gateway) {
 		ProgressInterval: 100 * time.Millisecond,
 	}).NewServer(etcdapi.ServerOptions{StreamsMax: streamsMax})
 	g, err := gateway.New(gateway.Options{
-		Server: services, Store: store, Maintainer: store, Limits: limits,
+		Server: services, Store: store, Maintainer: store, Limits: limits, Ledger: ledger,
 		Next: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(w, "next has %s", r.URL.EscapedPath())
 		}),

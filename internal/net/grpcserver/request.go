@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,6 +43,35 @@ type headerBlock struct {
 	endStream bool
 	bytes     []byte
 	frames    int
+	// release is set while a long one has its memory.
+	release context.CancelFunc
+}
+
+// A connection keeps a header of up to keptHeaderBytes without counting it.
+const keptHeaderBytes = 32 << 10
+
+var errHeaderLate = errors.New("grpcserver: the rest of a header does not come")
+
+// holdHeader reserves the memory for the longest header, until the open one is whole or late.
+func (c *conn) holdHeader() error {
+	ctx, release := context.WithTimeout(c.base, messageTimeout)
+	c.in.headerBlock.release = release
+	context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			c.fail(errHeaderLate)
+		}
+	})
+	if hold := c.server.opts.HoldHeader; hold != nil && hold(ctx, headerBytesMax) != nil {
+		return &connectionError{http2.ErrCodeEnhanceYourCalm, "too many long headers"}
+	}
+	return nil
+}
+
+// forgetLongHeader leaves a long header to its call.
+func (in *readState) forgetLongHeader() {
+	if in.header.bytes > keptHeaderBytes {
+		in.header, in.fields, in.ctx, in.md = requestHeader{}, nil, nil, nil
+	}
 }
 
 // handleHeaders handles a HEADERS frame.
@@ -76,16 +106,22 @@ func (c *conn) handleContinuation(f frame) error {
 		return &connectionError{http2.ErrCodeEnhanceYourCalm, "a header is too long"}
 	}
 	if !f.flags.Has(http2.FlagContinuationEndHeaders) {
+		if len(b.bytes) > keptHeaderBytes && b.release == nil {
+			return c.holdHeader()
+		}
 		return nil
 	}
 	whole := *b
-	*b = headerBlock{}
+	if *b = (headerBlock{}); whole.release != nil {
+		whole.release()
+	}
 	return c.handleHeaderBlock(whole.id, whole.endStream, whole.bytes)
 }
 
 // handleHeaderBlock handles a complete header: of a new stream, or the trailers of an
 // open one.
 func (c *conn) handleHeaderBlock(id uint32, endStream bool, block []byte) error {
+	defer c.in.forgetLongHeader()
 	if id <= c.in.lastID {
 		return c.handleTrailers(id, endStream, block)
 	}

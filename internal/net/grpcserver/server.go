@@ -31,6 +31,9 @@ type Options struct {
 	// HasStalled, if not nil, is asked every second while a client reads nothing of a call. True
 	// ends the call. gRPC's clients report Unavailable for a stream.
 	HasStalled func(ctx context.Context, unread time.Duration) bool
+	// HoldHeader, unless nil, reserves memory for a long header until ctx ends. After an error the
+	// connection is closed.
+	HoldHeader func(ctx context.Context, bytes int) error
 	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// DialHTTP connects to the HTTP/1.1 server that answers one request of a client that is not a
