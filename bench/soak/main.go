@@ -141,7 +141,7 @@ func (s *soak) load(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", b.tenant, err)
 		}
 	}
-	samples, err := s.observe(ctx)
+	samples, err := s.observe(ctx, quiet)
 	if err != nil {
 		return err
 	}

@@ -33,13 +33,14 @@ const diskBytes = "disk"
 // sample has the metrics of the first node, and diskBytes.
 type sample map[string]float64
 
-// observe takes samples and kills nodes, until the time is up or a node has too much memory.
-func (s *soak) observe(ctx context.Context) (samples []sample, _ error) {
+// observe takes samples and kills nodes, until the time is up, a node has too much memory, or a
+// lease is lost.
+func (s *soak) observe(ctx context.Context, q *quiet) (samples []sample, _ error) {
 	var peak int64
 	for began, kills := time.Now(), 0; time.Since(began) < s.length; {
 		last, err := s.sample(ctx)
 		resident, failed := s.cluster.PeakResident()
-		if err = errors.Join(err, failed); err != nil {
+		if err = errors.Join(err, failed, q.checkLeases()); err != nil {
 			return nil, fmt.Errorf("after %v: %w", time.Since(began), err)
 		}
 		if samples, peak = append(samples, last), max(peak, resident); peak > memoryMax {

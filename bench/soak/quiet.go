@@ -27,6 +27,8 @@ type quiet struct {
 	puts, failed atomic.Int64
 	// seen is the version up to which it has had each event once.
 	seen atomic.Int64
+	// lostAt is when the client first gave up a lease, nil before.
+	lostAt atomic.Pointer[time.Time]
 }
 
 // connect returns etcd's client, until ctx ends.
@@ -49,7 +51,7 @@ func (s *soak) startQuiet(ctx context.Context) (q *quiet, err error) {
 	for range quietLeases {
 		lease, err := q.Grant(ctx, leaseSeconds)
 		if err == nil {
-			_, err = q.KeepAlive(ctx, lease.ID) // it drops the answers that nobody reads
+			err = s.keepAlive(ctx, q, lease.ID)
 		}
 		if err != nil {
 			return nil, err
@@ -76,6 +78,28 @@ func (s *soak) startQuiet(ctx context.Context) (q *quiet, err error) {
 		}
 	})
 	return q, nil
+}
+
+func (s *soak) keepAlive(ctx context.Context, q *quiet, id clientv3.LeaseID) error {
+	renewals, err := q.KeepAlive(ctx, id)
+	if err != nil {
+		return err
+	}
+	s.clients.Go(func() {
+		for range renewals {
+		}
+		q.lostAt.CompareAndSwap(nil, new(time.Now()))
+	})
+	return nil
+}
+
+// checkLeases is for use during the run, so that a failed one ends early.
+func (q *quiet) checkLeases() error {
+	if at := q.lostAt.Load(); at != nil {
+		return fmt.Errorf("the quiet tenant has given up a lease at %s; if the logs have "+
+			"node_starved then, run the test on an idle machine", at.UTC().Format(time.RFC3339))
+	}
+	return nil
 }
 
 // check allows a few failed puts, since a kill leaves the outcome of one unknown.
