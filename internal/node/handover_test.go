@@ -23,7 +23,8 @@ func TestStoppingLeaderAnswers(t *testing.T) {
 	// So that many writes are in flight when the next leader is elected.
 	disk := faultfs.New(vfs.Default, 1)
 	disk.Inject(faultfs.Fault{Ops: faultfs.Sync, Delay: 20 * time.Millisecond})
-	c := newClusterOf(t, 3, Cluster{Shards: 1}, Config{hooks: testHooks{fs: disk}})
+	hooks := testHooks{fs: disk, handoverMax: giveUp}
+	c := newClusterOf(t, 3, Cluster{Shards: 1}, Config{hooks: hooks})
 	c.awaitAll()
 	for round := range 4 {
 		leader := c.leader(0)

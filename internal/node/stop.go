@@ -20,7 +20,7 @@ const handoverPause = 20 * time.Millisecond
 
 // handoverMax bounds how long a stopping node waits for others to take over.
 func (c *Config) handoverMax() time.Duration {
-	return c.Timers.Beyond(max(2*time.Second, c.Timers.Election()))
+	return cmp.Or(c.hooks.handoverMax, c.Timers.Beyond(max(2*time.Second, c.Timers.Election())))
 }
 
 // farewellPause is how long a former leader keeps running at least. It redirects requests
@@ -108,24 +108,25 @@ func (n *Node) handover(ctx context.Context) {
 // nodes keep their order: a node's status arrives after the requests that it sent before,
 // and the next one shows that it has the answers to them.
 func (n *Node) farewell(ctx context.Context) {
-	if !poll(ctx, handoverPause, func() bool { return !n.isTakenForLeader(ctx) }) {
+	allKnow := func() bool { return !n.mayBeTakenForLeader(ctx) }
+	if !poll(ctx, handoverPause, allKnow) {
 		return
 	}
 	for _, t := range n.threads.get() {
 		t.call(ctx, func(wire.Instant, *worker.Worker) {}) // it has read the requests now
 	}
-	n.isTakenForLeader(ctx)
+	poll(ctx, handoverPause, allKnow)
 }
 
-// isTakenForLeader asks all nodes for their status, and reports whether one still takes
-// this node for the leader of a shard.
-func (n *Node) isTakenForLeader(ctx context.Context) bool {
+// mayBeTakenForLeader asks all nodes for their status, and reports whether one still takes
+// this node for the leader of a shard, or is connected and too slow to tell.
+func (n *Node) mayBeTakenForLeader(ctx context.Context) bool {
 	answers, err := n.askAll(ctx) // not by Statuses, which may return earlier answers
 	if err != nil {
 		return false
 	}
 	return slices.ContainsFunc(answers, func(a kv.StatusAnswer) bool {
-		return a.Err == nil && a.Node != n.self.ID &&
+		return errors.Is(a.Err, errSilent) || a.Err == nil && a.Node != n.self.ID &&
 			slices.ContainsFunc(a.Status.Shards, func(s kv.ShardStatus) bool {
 				return s.Leader == n.self.ID
 			})

@@ -35,6 +35,8 @@ type testHooks struct {
 	prefetchMax time.Duration
 	// closeMax replaces the constant: a busy machine looks like a disk that hangs.
 	closeMax time.Duration
+	// handoverMax replaces the two seconds: a busy machine looks like peers that hang.
+	handoverMax time.Duration
 	// snapshotChecks has a channel for a shard: each value makes the sender of its snapshot
 	// check at once whether that should go on.
 	snapshotChecks map[kv.ShardID]chan struct{}
