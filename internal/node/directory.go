@@ -16,8 +16,8 @@ import (
 
 // Preflight returns the error with which Start would refuse cfg at once: an invalid
 // setting or peer address, or a directory that belongs to another node, has a newer
-// format or is in use. It changes nothing, so that several nodes can be checked before
-// one starts.
+// format or is in use. It also refuses one with another history, which Start may fail on later.
+// It changes nothing, so that several nodes can be checked before one starts.
 func Preflight(cfg Config) error {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -36,7 +36,8 @@ func Preflight(cfg Config) error {
 	if _, err := readOwnDescription(cfg); err != nil {
 		return err
 	}
-	return datadir.CheckUnlocked(cfg.hooks.fs, cfg.Dir)
+	return cmp.Or(datadir.RefuseDiverged(cfg.hooks.fs, cfg.Dir),
+		datadir.CheckUnlocked(cfg.hooks.fs, cfg.Dir))
 }
 
 // openDirectory locks the directory and checks that it fits c, which prepareRename has
@@ -75,20 +76,23 @@ func openDirectory(c Config) (d *datadir.Dir, isNew bool, err error) {
 // readOwnDescription returns the directory's description, nil if the directory is new.
 // It refuses one that contradicts c.
 func readOwnDescription(c Config) (*datadir.Description, error) {
+	d := &datadir.Dir{Path: c.Dir, FS: c.hooks.fs}
 	found, err := datadir.ReadDescription(c.hooks.fs, c.Dir)
 	switch {
 	case err != nil:
 		return nil, err
 	case found == nil:
 		err := datadir.RefuseForeign(c.hooks.fs, c.Dir)
-		rejoins := (&datadir.Dir{Path: c.Dir, FS: c.hooks.fs}).IsRejoining()
-		if (c.Cluster.AsEtcd || rejoins) && errors.Is(err, datadir.ErrForeign) {
+		if (c.Cluster.AsEtcd || d.IsRejoining()) && errors.Is(err, datadir.ErrForeign) {
 			err = nil
 		}
 		return nil, err
 	}
-	return found, cmp.Or(datadir.RefuseEtcdData(c.hooks.fs, c.Dir), checkSettings(found, c),
-		datadir.RefuseDiverged(c.hooks.fs, c.Dir))
+	err = cmp.Or(datadir.RefuseEtcdData(c.hooks.fs, c.Dir), checkSettings(found, c))
+	if err == nil && !d.AwaitsMajority() {
+		err = datadir.RefuseDiverged(c.hooks.fs, c.Dir)
+	}
+	return found, err
 }
 
 // checkSettings refuses a directory that a node with these settings must not open.

@@ -201,7 +201,11 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		n.former.isNew = joined.New
 		n.mapKeeper.noteAnnounced() // it has told its address, and must not undo a move
 	}
-	n.run()
+	if n.dir.AwaitsMajority() {
+		n.failAgainForHistory()
+	} else {
+		n.run()
+	}
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
@@ -49,10 +50,19 @@ func (r *resources) failForHistory(cause error) {
 	r.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
 		"copy of its directory, or lost power with durability os. %s may have writes that "+
 		"the others lack: keep it, and see %s", cause, r.dir.Path, datadir.TwoHistoriesPage),
-		r.dir.MarkDiverged("")))
+		r.dir.MarkDiverged()))
 	for _, t := range r.threads.get() {
 		t.inbox.close()
 	}
+}
+
+// failAgainForHistory replaces run if the last start has ended after failForHistory. The node has
+// no workers, so its history stays as it is. It only dials its peers, for OutvotedBy.
+func (n *Node) failAgainForHistory() {
+	n.log.Warn("a node with another history looks for a majority that works without it")
+	n.space.measure(n.dir, n.engine, n.cfg.QuotaBytes)
+	refusal := datadir.RefuseDiverged(n.dir.FS, n.dir.Path)
+	n.fail(kv.Because(errors.Join(refusal, replica.ErrDiverged), "%v", refusal))
 }
 
 // outvoteTimeout is enough for the other nodes to elect leaders for all shards of this one.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,7 +16,9 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -115,6 +118,47 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 	}
 	if err := errors.Join(os.Remove(mark), Preflight(c.configs[failed])); err != nil {
 		t.Errorf("without the file: %v", err)
+	}
+}
+
+// TestRestartBeforeTheRebuild: a node ends after it has found another history, and before it has
+// found a majority. Its next start goes on from there, unless a recovery has begun.
+func TestRestartBeforeTheRebuild(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.put(2, "a", "1")
+	c.nodes[2].threads.get()[0].inbox.put(input{
+		run: func(wire.Instant, *worker.Worker) { panic(replica.ErrDiverged) },
+	})
+	c.awaitFailure(2, replica.ErrDiverged, datadir.TwoHistoriesPage)
+
+	c.start(2)
+	if peers := c.nodes[2].OutvotedBy(t.Context()); len(peers) != 2 {
+		t.Errorf("it is outvoted by %v, want both others", peers)
+	}
+	if _, err := c.nodes[2].Range(t.Context(), kv.RangeRequest{
+		Range: kv.Range{Start: []byte("a")}, Serializable: true,
+	}); err == nil {
+		t.Error("it answers from its own history")
+	}
+	c.awaitFailure(2, replica.ErrDiverged, "To start it all the same, delete")
+
+	c.stop(1)
+	c.start(2)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if peers := c.nodes[2].OutvotedBy(ctx); peers != nil {
+		t.Errorf("it is outvoted by %v, which are no majority", peers)
+	}
+	c.awaitFailure(2, kv.ErrInvalid, "To start it all the same, delete")
+
+	loss := repair.Loss{Nodes: []string{"n1", "n2"}, Shards: []kv.ShardID{1}}
+	if _, err := repair.RecoverShards(c.configs[2].Dir, loss); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Start(c.configs[2]); !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("after a recovery of one shard, a start should be refused: %v", err)
 	}
 }
 

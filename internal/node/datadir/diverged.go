@@ -17,13 +17,16 @@ const (
 	TwoHistoriesPage = `"Two histories" in docs/guide/old-copies.md`
 )
 
-// DivergedFile keeps a node from starting until an operator has chosen its history, by deleting
-// the file or by a recovery. Otherwise a supervisor would start the node again and again, until
-// a snapshot has replaced its history.
+// DivergedFile keeps a node from serving until a majority or an operator has chosen a history.
+// Otherwise a supervisor would start the node again and again, until a snapshot has replaced its
+// history. An operator chooses by deleting the file, or by a recovery.
 const DivergedFile = "DIVERGED"
 
-// forkNote is in the DivergedFile of the later side of a fork, and ForkProblem explains it.
+// These notes may be in DivergedFile. If it is empty, only an operator chooses.
 const (
+	// majorityNote lets the node start, but only to look for a majority that works without it.
+	majorityNote = "awaits a majority\n"
+	// forkNote marks the later side of a fork, and ForkProblem explains it.
 	forkNote    = "founded again\n"
 	ForkProblem = "the node has stopped because its cluster was begun anew while nodes of the " +
 		"earlier one still existed. It has none of their data, so miruvor recover belongs on one " +
@@ -38,12 +41,40 @@ func (d *Dir) MarkForked(cause error) error {
 	}
 	return errors.Join(fmt.Errorf("%w. If the new cluster is intended, stop the nodes of the "+
 		"earlier one for good, and delete %s", cause, d.Join(DivergedFile)),
-		d.MarkDiverged(forkNote))
+		d.mark(forkNote))
 }
 
-// MarkDiverged creates DivergedFile durably, with a note in it. Its error does not wrap that of the
-// disk, to which ExplainDisk would add the advice to start the node again.
-func (d *Dir) MarkDiverged(note string) error {
+// MarkDiverged records that the node's history contradicts that of others.
+func (d *Dir) MarkDiverged() error { return d.mark(majorityNote) }
+
+// AwaitsMajority reports whether MarkDiverged was called, and nobody has chosen a history since.
+func (d *Dir) AwaitsMajority() bool {
+	return !d.volatile && readNote(d.FS, d.Join(DivergedFile)) == majorityNote
+}
+
+// LeaveToOperator ends AwaitsMajority, and keeps DivergedFile. It comes before a recovery: a
+// node that tells its peers of one may stop them.
+func (d *Dir) LeaveToOperator() error {
+	if !d.AwaitsMajority() {
+		return nil
+	}
+	return d.mark("")
+}
+
+// readNote returns "" if the file can't be read.
+func readNote(files vfs.FS, path string) string {
+	f, err := files.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	note, _ := io.ReadAll(f)
+	return string(note)
+}
+
+// mark creates DivergedFile durably, with a note in it. Its error does not wrap that of the disk,
+// to which ExplainDisk would add the advice to start the node again.
+func (d *Dir) mark(note string) error {
 	f, err := d.FS.Create(d.Join(DivergedFile), vfs.WriteCategoryUnspecified)
 	if err == nil {
 		_, err = io.WriteString(f, note)
@@ -83,10 +114,10 @@ func Divergence(dir string) (p Problem, ok bool) { return DivergenceFS(vfs.Defau
 
 func DivergenceFS(files vfs.FS, dir string) (p Problem, ok bool) {
 	mark := files.PathJoin(dir, DivergedFile)
-	switch info, err := files.Stat(mark); {
+	switch _, err := files.Stat(mark); {
 	case err != nil:
 		return p, false
-	case info.Size() > 0: // there is only one note
+	case readNote(files, mark) == forkNote:
 		return Problem{mark, ForkProblem}, true
 	}
 	return Problem{mark, fmt.Sprintf("the node has stopped because %v, and may have writes that "+

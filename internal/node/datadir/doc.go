@@ -3,7 +3,7 @@
 //
 //	node.json   the Description
 //	LOCK        held while a process uses the directory
-//	DIVERGED    if it exists, the node does not start
+//	DIVERGED    if it exists, the node does not serve
 //	.events     the events of the cluster (package eventlog)
 //	engine/     the storage engine that node.json names (package storage)
 //	log/        the Raft log of all shards

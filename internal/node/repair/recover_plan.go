@@ -49,7 +49,7 @@ func applyPlan(
 	if done, err := plan.Check(e, r); done || err != nil {
 		return self, err
 	}
-	if err := d.RaiseFormat(formatFor(plan)); err != nil {
+	if err := errors.Join(d.LeaveToOperator(), d.RaiseFormat(formatFor(plan))); err != nil {
 		return self, err
 	}
 	return self, plan.Apply(e, log, &r.Identity, func(b engine.Batch) (err error) {

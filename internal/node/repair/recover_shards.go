@@ -91,7 +91,7 @@ func revive(d *datadir.Dir, e engine.Engine, log *raftlog.Log, loss Loss) (Surve
 		err = RefuseRecovering(e, d.Path, found.Orphans...)
 	}
 	if err == nil {
-		err = found.revive(e, log)
+		err = inOrder(d.LeaveToOperator, func() error { return found.revive(e, log) })
 	}
 	if err == nil && found.areAllChosen() {
 		err = d.UnmarkDiverged()
