@@ -1,10 +1,12 @@
 package gateway_test
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,5 +26,42 @@ func TestBodyWithoutMemoryIsRefused(t *testing.T) {
 		if answer.Code != http.StatusTooManyRequests {
 			t.Errorf("%s: %d %s", path, answer.Code, answer.Body)
 		}
+	}
+}
+
+// timedRecorder records the deadlines for reading the request.
+type timedRecorder struct {
+	*httptest.ResponseRecorder
+	deadlines chan time.Time
+}
+
+func (r timedRecorder) SetReadDeadline(at time.Time) error {
+	r.deadlines <- at
+	return nil
+}
+
+// A stream has no deadline, except while a long message has its memory.
+func TestLongMessageOfAStreamHasADeadline(t *testing.T) {
+	_, g := newGatewayWith(t, admission.NewLedger(admission.Config{RequestTimeout: time.Second}))
+	body, client := io.Pipe()
+	ctx, cancel := context.WithCancel(t.Context())
+	answer := timedRecorder{httptest.NewRecorder(), make(chan time.Time, 16)}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		g.ServeHTTP(answer, httptest.NewRequestWithContext(ctx, "POST", "/v3/watch", body))
+	})
+	defer func() { cancel(); _ = client.Close(); serving.Wait() }()
+	began := time.Now()
+	_, _ = io.WriteString(client, `{"create_request":{"key":"`+strings.Repeat("A", 50<<10))
+	at := <-answer.deadlines
+	for at.IsZero() { // the server's own is lifted first
+		at = <-answer.deadlines
+	}
+	if at.Before(began.Add(20*time.Second)) || at.After(time.Now().Add(20*time.Second)) {
+		t.Errorf("the message has %v", at.Sub(began))
+	}
+	_, _ = io.WriteString(client, `"}}`)
+	if at := <-answer.deadlines; !at.IsZero() {
+		t.Errorf("after the message, the deadline is in %v", time.Until(at))
 	}
 }

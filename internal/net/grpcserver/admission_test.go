@@ -229,6 +229,37 @@ func TestSlowMessages(t *testing.T) {
 	})
 }
 
+// TestUnfinishedLongHeader: its memory is held until the connection ends, after messageTimeout.
+func TestUnfinishedLongHeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		holds := make(chan context.Context, 1)
+		_, dial := servePipes(t, &echo{}, grpcserver.Options{
+			HoldHeader: func(ctx context.Context, _ int) error {
+				holds <- ctx
+				return nil
+			},
+		})
+		r := rawFrames(t, dial())
+		r.greet()
+		closed := make(chan time.Time, 1)
+		go func() {
+			_, _ = io.Copy(io.Discard, r.conn)
+			closed <- time.Now()
+		}()
+		part := make([]byte, 16<<10)
+		r.must(r.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: part}))
+		r.must(r.WriteContinuation(1, false, part))
+		r.must(r.WriteContinuation(1, false, part))
+		held, began := <-holds, time.Now()
+		if waited := (<-closed).Sub(began); waited < 20*time.Second || waited > 25*time.Second {
+			t.Errorf("the connection ends after %v", waited)
+		}
+		if held.Err() == nil {
+			t.Error("the memory is still held")
+		}
+	})
+}
+
 // TestTurnedAway: refused calls run no handler, and each gets the reason.
 func TestTurnedAway(t *testing.T) {
 	ran := 0
