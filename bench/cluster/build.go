@@ -54,6 +54,20 @@ func BuildEtcd(dir string) (binary string, err error) {
 	return build(dir, "etcd", ".", "./etcdserver")
 }
 
+// DownloadModules fetches what the builds of Miruvor and etcd need, so that they work offline.
+func DownloadModules() error {
+	for _, module := range []string{".", ".."} {
+		dir, err := moduleDir(module)
+		if err != nil {
+			return err
+		}
+		if said, err := exec.Command("go", "-C", dir, "mod", "download").CombinedOutput(); err != nil {
+			return fmt.Errorf("go mod download: %w: %s", err, bytes.TrimSpace(said))
+		}
+	}
+	return nil
+}
+
 // moduleDir returns the directory of a module, which is absolute or relative to the module bench.
 func moduleDir(module string) (string, error) {
 	if filepath.IsAbs(module) {

@@ -1,4 +1,5 @@
-// Package cluster runs the servers that are measured: processes of one system on loopback.
+// Package cluster runs the servers that are measured: processes of one system, on loopback or on
+// a Network.
 //
 // It owns the processes, their ports and directories, and reads their CPU time and memory. A
 // Cluster is for one caller; Stop ends its processes and waits for them. What the processes print
@@ -56,7 +57,7 @@ type Cluster struct {
 	members   []Member
 	commands  []*exec.Cmd // that started them first
 	processes []*process
-	roundTrip time.Duration
+	apart     Apart
 	links     []*link
 }
 
@@ -68,12 +69,20 @@ type process struct {
 
 // Start runs as many members, with directories below dir, and waits until their ports are open.
 func Start(s System, dir string, members int) (*Cluster, error) {
-	return StartApart(s, dir, members, 0)
+	return StartApart(s, dir, members, Apart{})
 }
 
-// StartApart is Start with a round trip between the members, which takes at least so long.
-func StartApart(s System, dir string, members int, roundTrip time.Duration) (*Cluster, error) {
-	c := &Cluster{System: s, dir: dir, roundTrip: roundTrip}
+// Apart says what lies between the members. At most one field is set.
+type Apart struct {
+	// RoundTrip is the least time from one to another and back.
+	RoundTrip time.Duration
+	// Network is one that no other cluster uses.
+	Network *Network
+}
+
+// StartApart is Start with something between the members.
+func StartApart(s System, dir string, members int, apart Apart) (*Cluster, error) {
+	c := &Cluster{System: s, dir: dir, apart: apart}
 	for i := range members {
 		m, err := c.plan(i)
 		if err != nil {
@@ -117,10 +126,14 @@ func (c *Cluster) plan(i int) (Member, error) {
 	name := fmt.Sprintf("n%d", i+1)
 	dir := filepath.Join(c.dir, c.System.Name(), name)
 	m := Member{Name: name, Dir: dir, Client: client, Peer: peer}
-	if c.roundTrip == 0 {
-		return m, nil
+	switch {
+	case c.apart.Network != nil:
+		var host string
+		host, err = c.apart.Network.addHost(i + 1)
+		m.Client, m.Peer = host+":2379", host+":2380"
+	case c.apart.RoundTrip > 0:
+		m.Link, err = c.addLink(peer)
 	}
-	m.Link, err = c.addLink(peer)
 	return m, err
 }
 
@@ -130,7 +143,7 @@ func (c *Cluster) addLink(peer string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l, err := newLink(address, peer, c.roundTrip)
+	l, err := newLink(address, peer, c.apart.RoundTrip)
 	if err != nil {
 		return "", err
 	}
@@ -142,6 +155,9 @@ func (c *Cluster) addLink(peer string) (string, error) {
 func (c *Cluster) run(m Member, flags ...string) error {
 	cmd := c.System.Command(m, c.founders)
 	cmd.Args = append(cmd.Args, flags...)
+	if c.apart.Network != nil {
+		cmd = c.apart.Network.on(len(c.members)+1, cmd)
+	}
 	p, err := start(cmd, m)
 	if err != nil {
 		return err

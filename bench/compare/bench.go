@@ -142,7 +142,8 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 	if count == 0 {
 		return report.Sample{}, errors.New("no answer in the slice")
 	}
-	if err := s.AwaitIdle(ctx, b.options.measured.settle); err != nil {
+	loaded, err := readUsage(s.Cluster)
+	if err := errors.Join(err, s.AwaitIdle(ctx, b.options.measured.settle)); err != nil {
 		return report.Sample{}, err
 	}
 	after, err := readUsage(s.Cluster)
@@ -162,6 +163,7 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 		BusiestCPUus: micros(busiest) / count,
 		Timeouts:     int(result.Timeouts.Load()),
 		Failures:     int(result.Failures.Load()),
+		LinkSample:   b.options.linkSample(before, loaded, count),
 	}, err
 }
 
@@ -177,17 +179,19 @@ func (s *server) fill(ctx context.Context) error {
 	}
 }
 
-// usage is the CPU time that was used up to a moment.
+// usage is the CPU time and the traffic up to a moment.
 type usage struct {
 	at      time.Time
 	nodes   []time.Duration
 	machine time.Duration
+	traffic cluster.Traffic
 }
 
 func readUsage(c *cluster.Cluster) (usage, error) {
 	nodes, err := c.NodeCPU()
 	machine, err2 := cluster.MachineCPU()
-	return usage{time.Now(), nodes, machine}, errors.Join(err, err2)
+	traffic, err3 := c.Traffic()
+	return usage{time.Now(), nodes, machine, traffic}, errors.Join(err, err2, err3)
 }
 
 func micros(d time.Duration) float64 {

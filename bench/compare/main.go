@@ -26,6 +26,9 @@ func main() { command.Main("compare", compare) }
 
 func compare(ctx context.Context, args []string) error {
 	o, err := parse(args)
+	if err == nil {
+		err = o.isolate()
+	}
 	if err != nil {
 		return err
 	}

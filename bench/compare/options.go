@@ -43,6 +43,8 @@ type layout struct {
 	split bool
 	// roundTripMillis is added between the nodes.
 	roundTripMillis int
+	// linkMbit limits the link of each node, unless it is 0.
+	linkMbit int
 }
 
 // measured is how long.
@@ -81,7 +83,7 @@ func parse(args []string) (*options, error) {
 		"what to measure: "+strings.Join(systemNames, ", ")+
 			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
-		"put, put1, hot, skewed, watched, get, sget, mixed, range, page,\n"+
+		"put, put1, hot, skewed, watched, pods, get, sget, mixed, range, page,\n"+
 		"txn, txn5, counter, compact, watch")
 	seconds := f.Float64("seconds", 60, "`length` of a slice")
 	f.DurationVar(&o.measured.settle, "settle", 0,
@@ -102,6 +104,7 @@ func parse(args []string) (*options, error) {
 	f.BoolVar(&o.tenants, "tenants", false, "each shard is a tenant, with its own keys and clients")
 	f.BoolVar(&o.split, "split", false, "split off a shard for the key of the row counter")
 	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
+	f.IntVar(&o.linkMbit, "link-mbit", 0, "with --sizes, each node has a link of so many `Mbit/s`")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
 	f.IntVar(&o.shape.keys, "keys", 100_000, "`keys`, of 24 bytes")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
@@ -176,6 +179,7 @@ func (o *options) check() error {
 		{"shards", o.shards, 1, 10_000},
 		{"idle-shards", o.idleShards, 0, 10_000 - o.shards},
 		{"round-trip-ms", o.roundTripMillis, 0, 500},
+		{"link-mbit", o.linkMbit, 0, 10_000},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
 		{"versions", o.shape.versions, 1, 10_000},

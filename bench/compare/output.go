@@ -34,6 +34,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		Tenants:      o.tenants,
 		IdleShards:   o.idleShards,
 		RoundTripMs:  o.roundTripMillis,
+		LinkMbit:     o.linkMbit,
 		Clients:      o.shape.clients,
 		Connections:  o.nodes * o.shape.perEndpoint,
 		Keys:         o.shape.keys,

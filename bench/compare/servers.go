@@ -34,9 +34,12 @@ func startServer(ctx context.Context, o subject, s *load.Shape) (*server, error)
 	if err != nil {
 		return nil, err
 	}
-	roundTrip := time.Duration(o.roundTripMillis) * time.Millisecond
+	apart, err := o.apart()
+	if err != nil {
+		return nil, err
+	}
 	dir := filepath.Join(o.dir, "clusters", o.title)
-	c, err := cluster.StartApart(system, dir, o.nodes, roundTrip)
+	c, err := cluster.StartApart(system, dir, o.nodes, apart)
 	if err != nil {
 		return nil, err
 	}

@@ -59,6 +59,9 @@ func (o *options) checkSubjects() error {
 	if len(o.sizes) > 0 && len(o.curve) > 0 {
 		return errors.New("--sizes and --curve exclude each other")
 	}
+	if o.linkMbit > 0 && (len(o.sizes) == 0 || o.roundTripMillis > 0 || o.withTLS) {
+		return errors.New("--link-mbit needs --sizes, and excludes --round-trip-ms and --tls")
+	}
 	all := o.subjects()
 	if len(all) == 0 {
 		return errors.New("--sizes: etcd needs a size with one shard")

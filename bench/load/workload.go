@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/miruvor/miruvor/bench/objects"
 )
 
 // A Workload is one row of the comparison.
@@ -98,6 +100,7 @@ func Workloads(s *Shape) []Workload {
 		{Name: "txn", Title: "txn: compare + put" + many, Clients: s.Clients, next: nextTxn},
 		{Name: "txn5", Title: "txn: 5 random puts" + many, Clients: s.Clients, next: nextFivePuts},
 		{Name: "skewed", Title: "put, skewed keys" + many, Clients: s.Clients, next: nextSkewedPut},
+		{Name: "pods", Title: "put of a pod" + many, Clients: s.Clients, next: nextPod},
 		{
 			Name: "watched", Title: "put, watched" + many, Clients: s.Clients,
 			next: nextPut, watched: true,
@@ -151,6 +154,13 @@ func nextBulk(c *source, r *Request) {
 
 func nextPut(c *source, r *Request) {
 	*r = Request{Kind: Put, Key: c.key(), Value: c.value()}
+}
+
+var podMaker = sync.OnceValue(objects.NewMaker)
+
+// nextPod puts a value that compresses as Kubernetes' objects do.
+func nextPod(c *source, r *Request) {
+	*r = Request{Kind: Put, Key: c.key(), Value: podMaker().Pod(c.rand.IntN(objects.Deployments))}
 }
 
 func nextHotPut(c *source, r *Request) {

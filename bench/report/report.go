@@ -44,6 +44,7 @@ type Options struct {
 	Tenants      bool    `json:"tenants,omitempty"` // each shard is one
 	IdleShards   int     `json:"idle_shards,omitempty"`
 	RoundTripMs  int     `json:"round_trip_ms,omitempty"`
+	LinkMbit     int     `json:"link_mbit,omitempty"`
 	Clients      int     `json:"clients"`
 	Connections  int     `json:"connections"`
 	Keys         int     `json:"keys"`
@@ -83,6 +84,17 @@ type Sample struct {
 	// Timeouts and other Failures count calls of a slice. They have no median.
 	Timeouts int `json:"timeouts,omitempty"`
 	Failures int `json:"failures,omitempty"`
+	LinkSample
+}
+
+// LinkSample has the figures of a slice in which each node has a limited link.
+type LinkSample struct {
+	// PeerBytes are those of the packets between nodes, per operation.
+	PeerBytes float64 `json:"peer_bytes,omitempty"`
+	// BusiestLink is the part of its rate that the busiest direction of a link has carried.
+	BusiestLink float64 `json:"busiest_link,omitempty"`
+	// IdleCPUs is how many processors had nothing to do.
+	IdleCPUs float64 `json:"idle_cpus,omitempty"`
 }
 
 // Add puts a slice in a row's result.
@@ -96,6 +108,11 @@ func (r *Result) Add(s Sample) {
 		ClientCPUus:  r.median(func(s Sample) float64 { return s.ClientCPUus }),
 		OtherCPUs:    r.median(func(s Sample) float64 { return s.OtherCPUs }),
 		BusiestCPUus: r.median(busiestCPU.value),
+		LinkSample: LinkSample{
+			PeerBytes:   r.median(peerBytes.value),
+			BusiestLink: r.median(busiestLink.value),
+			IdleCPUs:    r.median(idleCPUs.value),
+		},
 	}
 }
 

@@ -118,6 +118,9 @@ func (r *Report) caption() string {
 	if o.RoundTripMs > 0 {
 		network += fmt.Sprintf(" with round trips of %d ms between them", o.RoundTripMs)
 	}
+	if o.LinkMbit > 0 {
+		network = fmt.Sprintf("with a link of %d Mbit/s each way for each node", o.LinkMbit)
+	}
 	layout := fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d", o.Nodes, network, o.Shards)
 	clients := fmt.Sprintf("%d connections", o.Connections)
 	if o.BySize {

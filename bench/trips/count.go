@@ -46,7 +46,7 @@ func (o *options) measure(ctx context.Context, col *column) (err error) {
 		dir = filepath.Join(dir, "users")
 	}
 	log.Printf("%s: starting three members", col.title)
-	c, err := cluster.StartApart(col.system, dir, 3, o.roundTrip)
+	c, err := cluster.StartApart(col.system, dir, 3, cluster.Apart{RoundTrip: o.roundTrip})
 	if err != nil {
 		return err
 	}
