@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -183,8 +182,8 @@ func (s *store) do(ctx context.Context, key []byte, req worker.Request) (worker.
 }
 
 // localReadBytes is the usual size of values from which on a follower reads them itself.
-// Shorter ones come more cheaply from the leader.
-const localReadBytes = 8 * cost.LongValueBytes
+// Shorter ones come more cheaply from the leader: see docs/decisions/0030.
+const localReadBytes = 2 << 10
 
 // doAt passes a request to the thread that has a shard on this node, unless the shard
 // or the node is overloaded.

@@ -72,11 +72,11 @@ func For(req *kv.RangeRequest, s State) Plan {
 		return Closed
 	// From here on a follower needs a round trip to the leader. That pays only if it saves the
 	// transfer of a long answer.
-	case s.Lagging:
+	case s.Lagging, !ManyKeys(req) && !s.LongValues:
 		return Leader
-	case s.SelfSequenced && (ManyKeys(req) || s.LongValues):
+	case s.SelfSequenced:
 		return ReadIndex
-	case s.Oracle && ManyKeys(req):
+	case s.Oracle:
 		return Closed
 	}
 	return Leader

@@ -47,7 +47,8 @@ func TestFor(t *testing.T) {
 		{"closed: on the leader", get, State{Oracle: true, Leads: true}, Leader},
 		{"closed: lagging", get, State{Oracle: true, Lagging: true}, Closed},
 		{"closed: unavailable", get, State{Oracle: true, Unavailable: true}, Leader},
-		{"unclosed: get", get, State{Oracle: true, Unclosed: true, LongValues: true}, Leader},
+		{"unclosed: get", get, State{Oracle: true, Unclosed: true}, Leader},
+		{"unclosed: long", get, State{Oracle: true, Unclosed: true, LongValues: true}, Closed},
 		{"unclosed: list", list, State{Oracle: true, Unclosed: true}, Closed},
 		{"unclosed: lagging", list, State{Oracle: true, Unclosed: true, Lagging: true}, Leader},
 

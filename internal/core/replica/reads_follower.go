@@ -41,7 +41,7 @@ func (s *reads) followerState(now wire.Instant, req *wire.RangeAt, full bool) re
 	return readplan.State{
 		Oracle:        req.IfClosed,
 		SelfSequenced: s.queue.revisions.IsSelfSequenced(),
-		LongValues:    true, // only the sender knows, and it has chosen this replica
+		LongValues:    req.LongValues,
 		Unavailable:   full || s.role.installing > 0 || s.members.Joining(),
 		Counting:      s.IsCounting(),
 		Unclosed:      !s.isClosed(&req.RangeRequest, req.At),
@@ -141,10 +141,12 @@ func (s *reads) redirectSlow(now wire.Instant, out *Output) {
 	b := &s.backoff
 	behind := b.unapplied.measure(now, s.raft.BasicStatus().GetCommit(), s.state.applied.Index)
 	s.waiting = slices.DeleteFunc(s.waiting, func(rd *read) bool {
+		// While the read index is late, an answer of the leader would be as late.
+		awaitsLeader := rd.plan == readplan.ReadIndex && rd.wait == 0
 		switch waited := now - rd.since; {
 		case !rd.plan.OnFollower(), waited <= s.timeout(followerReadMax):
 			return false
-		case !readplan.ManyKeys(rd.rng):
+		case !readplan.ManyKeys(rd.rng) && !awaitsLeader:
 			b.shortUntil = now + followerReadPause
 		case waited > s.timeout(followerLongReadMax), behind >= s.timeout(followerReadMax):
 			b.allUntil = now + followerReadPause

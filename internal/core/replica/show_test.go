@@ -37,7 +37,7 @@ func (s *story) submit() {
 }
 
 func (s *story) get(words []string) *wire.RangeAt {
-	req := &wire.RangeAt{}
+	req := &wire.RangeAt{LongValues: true} // so that followers read single keys too
 	req.Range = kv.PointRange([]byte(words[0]))
 	for i := 1; i < len(words); i++ {
 		switch words[i] {

@@ -155,6 +155,8 @@ type RangeAt struct {
 	// checked that the revision was not compacted when it took At, which a follower may
 	// not know yet.
 	IfClosed bool
+	// LongValues means that the answer is probably long, even for a single key.
+	LongValues bool
 }
 
 // OracleRequest asks for Count new revisions, or with Count 0 for the last assigned

@@ -36,6 +36,7 @@ const (
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
 	rangeAtIfClosed = 3<<2 | kindUint
+	rangeAtLong     = 4<<2 | kindUint
 
 	oracleRequestCount  = 1<<2 | kindUint
 	oracleRequestBumpTo = 2<<2 | kindUint
@@ -183,6 +184,7 @@ func appendRangeAt(buf []byte, q *RangeAt) []byte {
 	buf = appendRange(append(buf, rangeAtRequest), &q.RangeRequest)
 	buf = appendUint(buf, rangeAtAt, uint64(q.At))
 	buf = appendBool(buf, rangeAtIfClosed, q.IfClosed)
+	buf = appendBool(buf, rangeAtLong, q.LongValues)
 	return appendEnd(buf)
 }
 
@@ -196,6 +198,8 @@ func (r *reader) rangeAt() *RangeAt {
 			out.At = kv.Revision(r.uint())
 		case rangeAtIfClosed:
 			out.IfClosed = r.bool()
+		case rangeAtLong:
+			out.LongValues = r.bool()
 		default:
 			r.skip(tag)
 		}

@@ -74,7 +74,7 @@ func (cs *calls) read(now wire.Instant, c *call) {
 
 // part returns the request for the part of a range in a shard.
 func (cs *calls) part(c *call, s placement.Shard) *wire.RangeAt {
-	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at}
+	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at, LongValues: c.req.LongValues}
 	part.Range = c.req.Range.Intersect(s.Range)
 	part.IfClosed = c.at != 0 && c.req.ReadPlan(cs.shards()) == readplan.Closed
 	return part

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/sim"
@@ -31,6 +32,11 @@ func TestFollowerReadsAtClosedRevision(t *testing.T) {
 		list.Range.End = nil
 		if r := st.await(follower.ask(list)); value(r.Range) != "1" {
 			st.Failf("a list has %q", value(r.Range))
+		}
+		l.put("z", "long")
+		l.put("a", "2")
+		if r := st.await(follower.ask(longGet("z"))); value(r.Range) != "long" {
+			st.Failf("a get of a long value has %q", value(r.Range))
 		}
 		l.put("z", "2")
 		st.Wait(300 * time.Millisecond)
@@ -130,9 +136,23 @@ func TestHandoverSparesFollowerThatCounts(t *testing.T) {
 	}
 }
 
+// longGet is a get at a node whose last gets had long values.
+func longGet(key string) worker.Request {
+	req := gets(key)
+	req.LongValues = true
+	return req
+}
+
 // The leader's answers are late, as on a busy link. A follower waits long before it passes a list
-// on: its answer would make the link busier.
-func TestFollowerKeepsListsOnASlowLink(t *testing.T) {
+// or a long value on: its answer would make the link busier.
+func TestFollowerKeepsLongReadsOnASlowLink(t *testing.T) {
+	list := gets("a")
+	list.Range.End = nil
+	t.Run("list", func(t *testing.T) { keepsOnASlowLink(t, list) })
+	t.Run("get", func(t *testing.T) { keepsOnASlowLink(t, longGet("a")) })
+}
+
+func keepsOnASlowLink(t *testing.T, read worker.Request) {
 	prove(t, setting{}, func(st *cluster) {
 		l := st.leader(1)
 		h := st.others(l)[0]
@@ -151,24 +171,22 @@ func TestFollowerKeepsListsOnASlowLink(t *testing.T) {
 			late = append(late, m)
 			return true
 		}
-		list := gets("a")
-		list.Range.End = nil
-		st.await(h.ask(list))
+		st.await(h.ask(read))
 		if passed != 1 {
-			st.Failf("without any answer it has passed on %d lists", passed)
+			st.Failf("without any answer it has passed on %d reads", passed)
 		}
 		st.Wait(2 * time.Second)
 		late = nil
-		op := h.ask(list)
+		op := h.ask(read)
 		if st.Wait(400 * time.Millisecond); passed != 1 {
-			st.Failf("it has passed the list on")
+			st.Failf("it has passed the read on")
 		}
 		st.Drop = nil
 		for _, m := range late {
 			st.Receive(m)
 		}
 		if r := st.await(op); value(r.Range) != "1" {
-			st.Failf("the list has %q", value(r.Range))
+			st.Failf("the read has %q", value(r.Range))
 		}
 	})
 }
@@ -186,6 +204,26 @@ func TestSlowFollowerPassesListsOn(t *testing.T) {
 		if r := st.await(h.ask(list)); value(r.Range) != "1" || st.Now()-began > time.Second/4 {
 			st.Failf("the list has %q after %v", value(r.Range), st.Now()-began)
 		}
+	})
+}
+
+// A follower has the read index, but its entries are late. It soon leaves a get to the leader.
+func TestLaggingFollowerPassesGetsOn(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		h := st.others(l)[0]
+		st.Wait(time.Second) // until it knows that it has caught up
+		st.Drop = func(m *sim.Message) bool {
+			r := m.RaftOf(1)
+			return r != nil && m.To == h.ID && r.Msg.GetType() == raftpb.MsgApp
+		}
+		l.put("a", "1")
+		began := st.Now()
+		r := st.await(h.ask(longGet("a")))
+		if value(r.Range) != "1" || st.Now()-began > time.Second/4 {
+			st.Failf("the get has %q after %v", value(r.Range), st.Now()-began)
+		}
+		st.Drop = nil
 	})
 }
 
