@@ -21,10 +21,23 @@ import (
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
-// frailHost is a host whose first tenant can lose its leader.
+// frailHost is a host whose first tenant can lose its leader, and so can its system shard.
 type frailHost struct {
 	*fakehost.Host
-	down atomic.Bool
+	down, systemDown atomic.Bool
+}
+
+type frailSystem struct {
+	leaderlessStore
+	down *atomic.Bool
+}
+
+func (s frailSystem) Standing() kv.Standing {
+	st := s.leaderlessStore.Standing()
+	if s.down.Load() {
+		st.Leader = 0
+	}
+	return st
 }
 
 func (h *frailHost) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
@@ -67,7 +80,7 @@ func serveTenants(t *testing.T) (_ *frailHost, _ *grpc.ClientConn, in []context.
 		in = append(in, metadata.AppendToOutgoingContext(t.Context(), "token", token,
 			rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader))
 	}
-	guard := auth.NewGuard(leaderlessStore{host.Store}, users)
+	guard := auth.NewGuard(frailSystem{leaderlessStore{host.Store}, &host.systemDown}, users)
 	return host, serve(t, etcdapi.Options{Store: guard, Maintainer: guard, Users: users}), in
 }
 
@@ -100,6 +113,25 @@ func TestTenantWithoutLeader(t *testing.T) {
 			if err != nil || (st.Leader != 0) != (want == nil) {
 				t.Errorf("the status of tenant %d: %v, %v", i, st, err)
 			}
+		}
+	})
+}
+
+// etcd's client signs in for each stream of renewals, and requires a leader for both.
+func TestTenantSignsInWithoutSystemShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host, conn, _ := serveTenants(t)
+		host.systemDown.Store(true)
+		ctx := metadata.AppendToOutgoingContext(t.Context(),
+			rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+		client := pb.NewAuthClient(conn)
+		_, err := client.AuthStatus(ctx, &pb.AuthStatusRequest{})
+		if !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+			t.Errorf("another call that requires a leader: %v", err)
+		}
+		_, err = client.Authenticate(ctx, &pb.AuthenticateRequest{Name: "sound", Password: "p"})
+		if err != nil {
+			t.Errorf("a sign-in: %v", err)
 		}
 	})
 }
