@@ -6,13 +6,16 @@ import (
 	"encoding/binary"
 	"io"
 	"maps"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -256,6 +259,39 @@ func TestUnfinishedLongHeader(t *testing.T) {
 		}
 		if held.Err() == nil {
 			t.Error("the memory is still held")
+		}
+	})
+}
+
+// TestIdleConnectionsKeepNoLongHeader: nothing counts the memory of a header after its call.
+func TestIdleConnectionsKeepNoLongHeader(t *testing.T) {
+	const conns, partBytes, parts = 50, 16 << 10, 30
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	_ = encoder.WriteField(hpack.HeaderField{
+		Name: "baggage", Value: strings.Repeat("~", parts*partBytes-100), Sensitive: true,
+	})
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		_, dial := servePipes(t, &echo{}, grpcserver.Options{})
+		before := heap()
+		for range conns {
+			r := rawFrames(t, dial())
+			r.greet()
+			go func() { _, _ = io.Copy(io.Discard, r.conn) }()
+			r.must(r.WriteHeaders(http2.HeadersFrameParam{StreamID: 1}))
+			for part := range slices.Chunk(block.Bytes(), partBytes) {
+				r.must(r.WriteContinuation(1, len(part) < partBytes, part))
+			}
+		}
+		synctest.Wait()
+		if each := (heap() - before) / conns; each > int64(block.Len())/2 {
+			t.Errorf("a connection keeps %d bytes after a header of %d", each, block.Len())
 		}
 	})
 }

@@ -163,7 +163,19 @@ func (c *conn) decode(block []byte) error {
 	if err != nil {
 		return &connectionError{http2.ErrCodeCompression, err.Error()}
 	}
+	if len(block) > keptHeaderBytes {
+		c.in.forgetLongBlock()
+	}
 	return nil
+}
+
+// forgetLongBlock gives the decoder a short block, since it keeps a reference to the last one.
+func (in *readState) forgetLongBlock() {
+	const methodGet = 0x82 // an index into the static table, which changes nothing
+	defer in.hpack.SetEmitEnabled(in.hpack.EmitEnabled())
+	in.hpack.SetEmitEnabled(false)
+	_, _ = in.hpack.Write([]byte{methodGet})
+	_ = in.hpack.Close()
 }
 
 // isAllIndexed reports whether a header consists only of indexes into the table, of a
