@@ -114,8 +114,7 @@ func (g *admitter) check(method string, md metadata.MD) error {
 	if len(version) > 0 && !utf8.ValidString(version[0]) {
 		return rpctypes.ErrGRPCInvalidClientAPIVersion
 	}
-	if (method == pb.Lease_LeaseKeepAlive_FullMethodName ||
-		method == pb.Auth_Authenticate_FullMethodName) && g.users.HasTenants() {
+	if outlastsSystemShard[method] && g.users.HasTenants() {
 		return nil // checkTenant follows
 	}
 	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader(g.maint) {
@@ -135,20 +134,25 @@ func (g *admitter) checkTenant(ctx context.Context, name string) error {
 	return nil
 }
 
-// needsLeader returns the caller's tenant if the call requires a leader, and else nil. A tenant's
-// renewals need no leader of the system shard, and fail by themselves without its own. Nor does a
-// sign-in: etcd's client has one before each stream of renewals, with that stream's metadata.
+// outlastsSystemShard has the calls of a tenant that need no leader of the system shard. Renewals
+// fail by themselves without the tenant's. etcd's client signs in before each stream of renewals,
+// with that stream's metadata.
+var outlastsSystemShard = map[string]bool{
+	pb.Lease_LeaseKeepAlive_FullMethodName: true, pb.Auth_Authenticate_FullMethodName: true,
+}
+
+// needsLeader returns the caller's tenant if the call requires a leader, and else nil.
 func (g *admitter) needsLeader(ctx context.Context, name string) kv.Maintainer {
 	if !requiresLeader(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)) {
 		return nil
 	}
 	home, isInTenant := g.users.Home(ctx)
 	switch {
-	case "/"+name == pb.Auth_Authenticate_FullMethodName:
+	case "/"+name == pb.Auth_Authenticate_FullMethodName: // it has no caller yet
 		return nil
 	case !isInTenant:
 		return g.maint
-	case "/"+name == pb.Lease_LeaseKeepAlive_FullMethodName:
+	case outlastsSystemShard["/"+name]:
 		return nil
 	}
 	return home
