@@ -1,6 +1,7 @@
 package auth_test
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"testing"
@@ -69,13 +70,13 @@ func TestUnreachedTenantCanBeDeleted(t *testing.T) {
 	})
 }
 
-// A node of the tenant restarts without users. It counts for a node that has what it has known,
-// and takes the users from there.
+// A node of the tenant restarts with a damaged note. It counts for a node that has what it has
+// known, and takes the users from there.
 func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 	for _, missed := range []uint64{0, 1} {
 		inHosting(t, func(h *hostCluster) {
 			renew := h.cutOffWithLease(3)
-			h.is(h.host.NoteUsers(h.host.NotedUsers()+missed), nil)
+			h.is(h.host.NoteUsers(kv.Record{Version: h.host.NotedUsers().Version + missed}), nil)
 			restarted := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler),
 				auth.Policy{})
 			defer restarted.Close()
@@ -85,6 +86,43 @@ func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 			if err := renew(); (err == nil) != (missed == 0) || knows != (missed == 0) {
 				t.Errorf("after %d missed changes: %v; it has users: %t", missed, err, knows)
 			}
+		})
+	}
+}
+
+// The tenant's only node restarts, and reaches nobody.
+func TestRestartedNodeRenewsByItsNote(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.cutOffWithLease(1)
+		lease, err := h.there.LeaseGrant(h.by("alice"), kv.LeaseGrantRequest{TTL: 3600})
+		h.is(err, nil)
+		k := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer k.Close()
+		restarted := auth.NewGuard(h.host, k)
+		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
+		defer cancel()
+		_, err = restarted.LeaseKeepAlive(ctx, lease.ID)
+		h.is(err, nil)
+		_, err = kv.Put(ctx, restarted, kv.PutRequest{Key: []byte("k")})
+		h.is(err, kv.ErrNoLeader)
+	})
+}
+
+// A recovery has taken the system shard back, so its record may be older than a note, or differ.
+func TestSystemShardOverrulesTheNote(t *testing.T) {
+	for _, ahead := range []uint64{0, 5} {
+		inHosting(t, func(h *hostCluster) {
+			<-time.After(time.Second)
+			noted := h.host.NotedUsers()
+			noted.Data = bytes.ReplaceAll(noted.Data, []byte("alice"), []byte("alike"))
+			noted.Version += ahead
+			h.is(h.host.NoteUsers(noted), nil)
+			k := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler),
+				auth.Policy{})
+			defer k.Close()
+			ctx, cancel := context.WithTimeout(h.by("alice"), time.Second)
+			defer cancel()
+			h.is(k.RequireUser(ctx), nil)
 		})
 	}
 }

@@ -113,7 +113,11 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 
 func (k *Keeper) startHosting(ctx context.Context) {
 	k.host.TrustUsersFor(0)
-	k.noted.Store(k.host.NotedUsers())
+	noted := k.host.NotedUsers()
+	k.noted.Store(noted.Version)
+	if err := k.installCopy(noted); err != nil {
+		k.log.Warn("users and roles that this node has recorded not read", "err", err)
+	}
 	k.host.Answer(viewTopic, k.answerView)
 	k.host.Answer(enabledTopic, k.answerEnabled)
 	k.tenants = hosting.New(hosting.Config{
@@ -148,7 +152,7 @@ func (k *Keeper) poll(ctx context.Context) {
 			if first {
 				close(k.firstFetchDone)
 			}
-			k.noteVersion()
+			k.noteUsers()
 		})
 		select {
 		case <-ticker.C:
@@ -174,9 +178,13 @@ func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 
 // read fetches the users and roles from the system shard.
 func (k *Keeper) read(ctx context.Context) (*view, error) {
-	begun, number, version := time.Now(), k.fetches.Add(1), uint64(0)
-	if v := k.known.Load(); v != nil {
-		version = v.version
+	begun, number, before := time.Now(), k.fetches.Add(1), k.known.Load()
+	var version, floor uint64
+	if before != nil {
+		floor = before.floor
+	}
+	if !before.isCopy() {
+		version = floor
 	}
 	ctx, cancel := context.WithTimeout(ctx, k.policy.Timers.Beyond(pollTimeout))
 	defer cancel()
@@ -189,13 +197,13 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	case err != nil:
 		k.failure.Store(&err)
 		return nil, err
-	case r.Version < version: // its leader has an earlier version of Miruvor
+	case r.Version < floor: // its leader has an earlier version of Miruvor
 		return nil, fmt.Errorf("%w: the system shard has lost the users and roles", kv.ErrNotReady)
 	}
 	select {
 	case k.installing <- struct{}{}:
 		defer func() { <-k.installing }()
-		return k.confirm(r, begun, number)
+		return k.confirm(r, before, begun, number)
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}
@@ -217,9 +225,13 @@ func (k *Keeper) needsMap(r kv.Record, known uint64) bool {
 }
 
 // confirm takes the result of a fetch. Fetches may end in any order: the newest record is at least
-// as new as any of them has found. The caller holds k.installing.
-func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, error) {
+// as new as any of them has found. But the result replaces a copy that was the view before the
+// fetch. The caller holds k.installing.
+func (k *Keeper) confirm(r kv.Record, before *view, begun time.Time, number uint64) (*view, error) {
 	v := k.known.Load()
+	if v.isCopy() && before.isCopy() && v.version == before.version && v.confirmed.IsZero() {
+		v = nil
+	}
 	if v != nil {
 		begun, number = later(begun, v.confirmed), max(number, v.fetch)
 	}
@@ -228,7 +240,7 @@ func (k *Keeper) confirm(r kv.Record, begun time.Time, number uint64) (*view, er
 	}
 	if v != nil && r.Version <= v.version {
 		same := *v
-		same.confirmed, same.fetch = begun, number
+		same.confirmed, same.fetch, same.floor = begun, number, v.version
 		return k.rejoin(same), nil
 	}
 	next, err := k.newView(r)

@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -22,11 +21,7 @@ func (k *Keeper) answerEnabled(query []byte) []byte {
 	if v == nil || !v.tables.Enabled || v.version <= version {
 		return answer
 	}
-	data, err := json.Marshal(&v.record)
-	if err != nil {
-		return nil
-	}
-	return append(binary.AppendUvarint(answer, v.version), data...)
+	return append(binary.AppendUvarint(answer, v.version), v.data...)
 }
 
 // askPeers is for a node that can't reach the system shard. Other shards may still send it new keys
@@ -42,9 +37,11 @@ func (k *Keeper) askPeers(ctx context.Context) {
 		if n <= 0 {
 			continue
 		}
-		if err := k.installNewer(a.Data[n:]); err != nil {
+		version, size := binary.Uvarint(a.Data[n:])
+		theirs := kv.Record{Version: version, Data: a.Data[n+max(size, 0):]}
+		if err := k.installCopy(theirs); err != nil {
 			k.log.Warn("users and roles of another node not read", "peer", a.Name, "err", err)
-		} else if noted != 0 && noted <= k.knownVersion() { // a restart may lose the tables
+		} else if noted != 0 && noted <= k.knownVersion() { // its note may be damaged
 			k.mu.Lock()
 			k.comparedAt[a.Node] = later(k.comparedAt[a.Node], began)
 			k.mu.Unlock()
@@ -60,20 +57,23 @@ func (k *Keeper) knownVersion() uint64 {
 	return 0
 }
 
-// installNewer installs a peer's tables, unless this node has known newer ones.
-func (k *Keeper) installNewer(answer []byte) error {
-	version, n := binary.Uvarint(answer)
-	if n <= 0 {
+// installCopy installs the tables of a peer or of the node's note, unless this node has known newer
+// ones. The record may be empty.
+func (k *Keeper) installCopy(r kv.Record) error {
+	if len(r.Data) == 0 {
 		return nil
 	}
-	next, err := k.newView(kv.Record{Version: version, Data: answer[n:]})
+	next, err := k.newView(r)
 	if err != nil {
 		return err
 	}
-	next.since = time.Now()
+	next.since, next.floor = time.Now(), 0
 	k.installing <- struct{}{}
 	defer func() { <-k.installing }()
-	if version > k.knownVersion() && version >= k.noted.Load() {
+	if v := k.known.Load(); v != nil {
+		next.floor = v.floor
+	}
+	if r.Version > k.knownVersion() && r.Version >= k.noted.Load() {
 		k.install(next)
 	}
 	return nil
@@ -114,9 +114,9 @@ func (k *Keeper) noteAuth(v *view) {
 	}
 }
 
-// noteVersion lets the next start know which users this node has known. A view from local storage
-// may be older, and only a recovery makes a confirmed one so.
-func (k *Keeper) noteVersion() {
+// noteUsers lets the next start know the users, even if no node can read the system shard then. A
+// view from local storage may be older, and only a recovery makes a confirmed one so.
+func (k *Keeper) noteUsers() {
 	if k.host == nil || !k.noting.TryLock() { // a hung disk holds up only one poll
 		return
 	}
@@ -125,8 +125,8 @@ func (k *Keeper) noteVersion() {
 	if v == nil || v.version == noted || v.version < noted && v.confirmed.IsZero() {
 		return
 	}
-	if err := k.host.NoteUsers(v.version); err != nil {
-		k.log.Warn("the version of the users is not recorded on this node", "err", err)
+	if err := k.host.NoteUsers(kv.Record{Version: v.version, Data: v.data}); err != nil {
+		k.log.Warn("the users are not recorded on this node", "err", err)
 		return
 	}
 	k.noted.Store(v.version)

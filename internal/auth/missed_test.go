@@ -34,10 +34,13 @@ func TestMissedEnableIsLearnedFromPeers(t *testing.T) {
 	})
 }
 
-// laggingHost has a replica of the system shard without any users, and reaches no peer.
+// laggingHost has a replica of the system shard without any users, and reaches no peer. The users
+// in its note are damaged.
 type laggingHost struct{ *mortalHost }
 
 func (laggingHost) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, true }
+
+func (laggingHost) NotedUsers() kv.Record { return kv.Record{} }
 
 func (laggingHost) AskAll(context.Context, string, []byte) []meter.Answer { return nil }
 

@@ -1,8 +1,8 @@
 package auth
 
 import (
+	"bytes"
 	"context"
-	"hash/crc32"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -34,7 +34,7 @@ func (k *Keeper) reread(ctx context.Context) {
 	defer cancel()
 	r, err := k.records.Record(ctx, kv.RecordAuth, 0)
 	if err != nil || r.Version == 0 || r.Version > old.version ||
-		r.Version == old.version && crc32.ChecksumIEEE(r.Data) == old.checksum {
+		r.Version == old.version && bytes.Equal(r.Data, old.data) {
 		return
 	}
 	select {

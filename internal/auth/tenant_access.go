@@ -22,9 +22,9 @@ type Host interface {
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
 	NoteAuth(enabled bool) error
 	HadAuth() bool
-	// NoteUsers and NotedUsers do the same for the version of the users, while it is enabled.
-	NoteUsers(version uint64) error
-	NotedUsers() uint64
+	// NoteUsers and NotedUsers do the same for the record of the users, while it is enabled.
+	NoteUsers(r kv.Record) error
+	NotedUsers() kv.Record
 }
 
 // Shards returns the tenants' shards, without any check of callers. It is nil without a Host.

@@ -3,7 +3,6 @@ package auth
 import (
 	"bytes"
 	"context"
-	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -18,8 +17,11 @@ import (
 type view struct {
 	record  Tables
 	version uint64
-	// checksum is that of the record as it is stored.
-	checksum uint32
+	// data is the record as it is stored.
+	data []byte
+	// floor is the newest version that this node has read from the system shard. It is below
+	// version in a view from a peer or from the node's note, which may be from before a recovery.
+	floor uint64
 	// tables is record, joined with the catalog of shards.
 	tables  Tables
 	shards  *placement.Map
@@ -40,6 +42,9 @@ func (v *view) isFresh() bool {
 		(!v.tables.Enabled || time.Since(v.confirmed) < ViewTTL)
 }
 
+// isCopy reports whether v, which may be nil, has not come from the system shard.
+func (v *view) isCopy() bool { return v != nil && v.floor < v.version }
+
 // sameAs reports whether two views, of which o may be nil, decide alike.
 func (v *view) sameAs(o *view) bool { return o != nil && v.catalog == o.catalog }
 
@@ -56,7 +61,7 @@ func (k *Keeper) newView(r kv.Record) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{record: t, version: r.Version, checksum: crc32.ChecksumIEEE(r.Data)}
+	v := &view{record: t, version: r.Version, data: r.Data, floor: r.Version}
 	return k.join(v, k.shardMap()), nil
 }
 

@@ -48,10 +48,10 @@ func (n *Node) HadAuth() bool { return n.dir.HadAuth() }
 func (n *Node) NoteAuth(enabled bool) error { return n.dir.NoteAuth(enabled) }
 
 // NoteUsers implements auth.Host.
-func (n *Node) NoteUsers(version uint64) error { return n.dir.NoteUsers(version) }
+func (n *Node) NoteUsers(r kv.Record) error { return n.dir.NoteUsers(r) }
 
 // NotedUsers implements auth.Host.
-func (n *Node) NotedUsers() uint64 { return n.dir.NotedUsers() }
+func (n *Node) NotedUsers() kv.Record { return n.dir.NotedUsers() }
 
 // TrustUsersFor implements auth.Host.
 func (n *Node) TrustUsersFor(d time.Duration) { n.users.trust(n.cfg.hooks.clock(), d) }

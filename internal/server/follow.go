@@ -43,8 +43,8 @@ type hostCalls interface {
 	Use(ctx context.Context, f feature.Feature) error
 	HadAuth() bool
 	NoteAuth(enabled bool) error
-	NoteUsers(version uint64) error
-	NotedUsers() uint64
+	NoteUsers(r kv.Record) error
+	NotedUsers() kv.Record
 	TrustUsersFor(d time.Duration)
 	DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantShard, error)
 	ShardMap() *placement.Map

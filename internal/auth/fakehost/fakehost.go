@@ -22,7 +22,7 @@ import (
 type Host struct {
 	*kvfake.Store
 	hadAuth atomic.Bool
-	noted   atomic.Uint64
+	noted   atomic.Value
 
 	mu      sync.Mutex
 	shards  *placement.Map
@@ -121,13 +121,16 @@ func (h *Host) NoteAuth(enabled bool) error {
 }
 
 // NoteUsers implements auth.Host.
-func (h *Host) NoteUsers(version uint64) error {
-	h.noted.Store(version)
+func (h *Host) NoteUsers(r kv.Record) error {
+	h.noted.Store(r)
 	return nil
 }
 
 // NotedUsers implements auth.Host.
-func (h *Host) NotedUsers() uint64 { return h.noted.Load() }
+func (h *Host) NotedUsers() kv.Record {
+	r, _ := h.noted.Load().(kv.Record)
+	return r
+}
 
 // Answer implements meter.Cluster.
 func (h *Host) Answer(topic string, f func([]byte) []byte) {

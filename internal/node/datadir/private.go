@@ -23,7 +23,7 @@ func (d *Dir) KeepPrivate(log *slog.Logger) {
 		return // there are no such permissions
 	}
 	var open openPaths
-	for _, file := range []string{DescriptionFile, LockFile, EventsFile} {
+	for _, file := range []string{DescriptionFile, LockFile, EventsFile, AuthFile} {
 		open.restrict(d.Join(file))
 	}
 	for _, part := range []string{LogDir, EngineDir} {
