@@ -122,6 +122,7 @@ func (c *tenant) ask(n *node, op *Op) {
 		patience += 2 * time.Second // for operations that queue for locks on a slow network
 	}
 	patience, op.Clears = c.cfg.stretch(patience), c.clears(op)
+	op.DirectBytes = c.directBytes(op)
 	t := n.threads[c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		c.lastDeadline = max(c.lastDeadline, c.now+Time(n.local(patience)))
@@ -135,6 +136,14 @@ func (c *tenant) ask(n *node, op *Op) {
 func (c *cluster) clears(op *Op) bool {
 	return c.cfg.Load.Clearers > 0 && op.ID%2 == 0 && op.Txn != nil && !op.tenant.id.IsTenant() &&
 		!op.Txn.DeletesRange() && txn.CanClear(op.Txn) && c.mayUse(feature.LargeTxnDeletes)
+}
+
+// directBytes takes all values of some transactions for long ones, and some values of others.
+func (c *cluster) directBytes(op *Op) int {
+	if op.Txn == nil || op.ID%3 == 0 || !c.mayUse(feature.PreparedValues) {
+		return 0
+	}
+	return [...]int{1, 1, 8, txn.LongValueBytes}[op.ID/3%4]
 }
 
 // giveUpAfter ends an operation that has no answer after a time. Where outcomes are forgotten
@@ -218,7 +227,7 @@ func (c *tenant) finish(op *Op, r worker.Reply) {
 // request returns the operation as a request to a worker.
 func (o *Op) request(deadline wire.Instant) worker.Request {
 	req := worker.Request{ID: o.ID, Txn: o.Txn, Range: o.Range, Deadline: deadline}
-	req.Tenant, req.Clears = o.tenant.id, o.Clears
+	req.Tenant, req.Clears, req.DirectBytes = o.tenant.id, o.Clears, o.DirectBytes
 	req.LongValues = o.ID%4 == 0 // so that followers read single keys too
 	if o.BumpTo != 0 {
 		req.Txn, req.BumpTo = nil, o.BumpTo

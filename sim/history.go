@@ -25,6 +25,8 @@ type Op struct {
 	BumpTo kv.Revision
 	// Clears makes Txn delete its ranges in parts, as if it had been too large.
 	Clears bool
+	// DirectBytes is that of worker.Request.
+	DirectBytes int
 	// Again is the ID of the operation that it repeats, 0 for none.
 	Again uint64
 	Span

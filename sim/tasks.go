@@ -93,7 +93,7 @@ func (contending) draw(cl *client) *Op {
 		req := cl.txn(scope{0, last}, 0)
 		req.Success = append(req.Success, kv.Op{Put: &kv.PutRequest{Key: shards[0][0]}})
 		req.Failure = append(req.Failure, get(cl.key(scope{last})))
-		if txn.CostOf(req).Class != txn.Unbatched && kv.DefaultLimits.CheckTxn(req) == nil {
+		if txn.CostOf(req, 0).Class != txn.Unbatched && kv.DefaultLimits.CheckTxn(req) == nil {
 			return &Op{Txn: req}
 		}
 	}

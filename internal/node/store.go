@@ -107,7 +107,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	shard := s.routes().Locate(firstKey(&req)).ID
-	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req})
+	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req, DirectBytes: s.directBytes(ctx, &req)})
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
 		if err = s.Use(ctx, feature.LargeTxnDeletes); err == nil {
 			r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
@@ -134,6 +134,19 @@ func (s *store) useFeaturesOf(ctx context.Context, req *kv.TxnRequest) error {
 		return s.Use(ctx, feature.KeysChangedTwice)
 	}
 	return nil
+}
+
+// directBytes returns worker.Request.DirectBytes. During an upgrade the cluster does without.
+func (s *store) directBytes(ctx context.Context, req *kv.TxnRequest) int {
+	m := s.routes()
+	if len(m.Shards) == 1 || !txn.HasValueOf(req, txn.LongValueBytes) {
+		return 0
+	}
+	if s.shards.Map().Format() < feature.PreparedValues.Format() &&
+		(len(txn.ShardsOf(req, m)) == 1 || s.Use(ctx, feature.PreparedValues) != nil) {
+		return 0
+	}
+	return txn.LongValueBytes
 }
 
 // canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get

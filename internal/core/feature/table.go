@@ -55,6 +55,7 @@ const (
 	StagedCopies
 	Events
 	Comparisons
+	PreparedValues
 
 	count
 )
@@ -151,6 +152,10 @@ var table = [count]row{
 	LargeTxnDeletes: {
 		name: "transactions that delete over 8 MiB of keys", level: Level040, needs: Members,
 		barsDowngrade: true, format: 5,
+	},
+	PreparedValues: {
+		name:  "long values stored with their locks",
+		level: Level040, needs: Members, barsDowngrade: true, format: 5,
 	},
 	LongKeys: {
 		name: "keys of over 64 KiB", level: Level040, needs: Members,

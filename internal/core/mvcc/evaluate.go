@@ -278,6 +278,9 @@ func (e *evaluator) put(req *kv.PutRequest, result *kv.Result) error {
 		Key: req.Key, Value: req.Value, Lease: req.Lease,
 		Create: e.effect.rev, Version: 1,
 	}
+	if e.view.Answers != nil {
+		w.Prepared = e.view.Answers.Prepared(req)
+	}
 	if exists {
 		w.Create, w.Version, w.PrevLease = prev.Create, prev.Count+1, prev.Lease
 	}

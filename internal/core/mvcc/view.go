@@ -55,6 +55,8 @@ type Answers interface {
 	Range(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
 	// Compared returns keys that decide a compare of a range: see View.MultiRead.
 	Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error)
+	// Prepared returns Write.Prepared for a put.
+	Prepared(req *kv.PutRequest) uint32
 }
 
 // newest is greater than all revisions, including provisional ones.

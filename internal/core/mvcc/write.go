@@ -28,6 +28,9 @@ type Write struct {
 	// Undoes marks the put of a key that the same transaction has deleted, and the deletion of one
 	// that it has created. The key is live afterwards if and only if it was before.
 	Undoes bool
+	// Prepared, unless 0, is the number of the value among those that the shard has stored with the
+	// transaction's locks, from 1. The encoding then leaves Value out.
+	Prepared uint32
 }
 
 // Then makes w the net effect of itself and its key's next write in the same transaction. One of
@@ -86,7 +89,8 @@ func (w *Write) appendHead(buf []byte) []byte {
 // AppendWrites appends the encoding of writes for the log: their number, then each key
 // and version, each with its length before it. If a write has a PrevLease, a zero,
 // which is no valid length of a key, and the lease come first. Two zeros before that stand for
-// Undoes. It panics on a provisional revision, which must never reach the log.
+// Undoes, and first of all come four zeros and Prepared, if that is set. It panics on a provisional
+// revision, which must never reach the log.
 func AppendWrites(buf []byte, writes []Write) []byte {
 	buf = binary.AppendUvarint(buf, uint64(len(writes)))
 	var space [64]byte // a version without its value fits
@@ -95,6 +99,10 @@ func AppendWrites(buf []byte, writes []Write) []byte {
 		if IsProvisional(w.Create) {
 			panic(fmt.Sprintf("mvcc: %q is proposed with a provisional revision %d",
 				w.Key, ProvisionalSeq(w.Create)))
+		}
+		value := w.Value
+		if w.Prepared != 0 {
+			buf, value = binary.AppendUvarint(append(buf, 0, 0, 0, 0), uint64(w.Prepared)), nil
 		}
 		if w.Undoes {
 			buf = append(buf, 0, 0)
@@ -105,9 +113,9 @@ func AppendWrites(buf []byte, writes []Write) []byte {
 		buf = binary.AppendUvarint(buf, uint64(len(w.Key)))
 		buf = append(buf, w.Key...)
 		head := w.appendHead(space[:0])
-		buf = binary.AppendUvarint(buf, uint64(len(head)+len(w.Value)))
+		buf = binary.AppendUvarint(buf, uint64(len(head)+len(value)))
 		buf = append(buf, head...)
-		buf = append(buf, w.Value...)
+		buf = append(buf, value...)
 	}
 	return buf
 }
@@ -134,6 +142,14 @@ func DecodeWrites(data []byte) (writes []Write, rest []byte, err error) {
 }
 
 func decodeWrite(w *Write, data []byte) (rest []byte, err error) {
+	prepared := uint64(0)
+	if number, ok := bytes.CutPrefix(data, []byte{0, 0, 0, 0}); ok {
+		var size int
+		if prepared, size = binary.Uvarint(number); prepared == 0 || prepared > math.MaxUint32 {
+			return nil, fmt.Errorf("%w: a bad number of a value", kv.ErrCorrupt)
+		}
+		data = number[size:]
+	}
 	data, undoes := bytes.CutPrefix(data, []byte{0, 0})
 	prevLease := uint64(0)
 	if len(data) > 0 && data[0] == 0 {
@@ -159,8 +175,11 @@ func decodeWrite(w *Write, data []byte) (rest []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if prepared != 0 && (v.Tombstone || len(v.Value) > 0) {
+		return nil, fmt.Errorf("%w: a write has two values", kv.ErrCorrupt)
+	}
 	*w = Write{
-		Key: key, Value: v.Value, Create: v.Create, Version: v.Count,
+		Key: key, Value: v.Value, Create: v.Create, Version: v.Count, Prepared: uint32(prepared),
 		Lease: v.Lease, PrevLease: kv.LeaseID(prevLease), Tombstone: v.Tombstone, Undoes: undoes,
 	}
 	return data, nil

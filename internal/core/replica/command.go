@@ -34,6 +34,7 @@ import (
 //	20 follow    a change of the mode, or revisions of another cluster (follow.go)
 //	21 map       as 13, once the cluster has had a tenant
 //	22 fence     seq uvarint, the version of a map uvarint, splits uvarint (fence.go)
+//	23 prepare   as 3, with long values, to which the effects of its outcome refer
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -64,6 +65,8 @@ const (
 	kindFollow       = 20
 	kindTenantMap    = 21
 	kindFence        = 22
+
+	kindPrepareValues = 23
 )
 
 // effect is one transaction's writes, as the log holds it.

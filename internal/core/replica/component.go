@@ -50,7 +50,7 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 		queue: new(queue), proposals: new(proposals), revisions: new(Revisions),
 		reads: new(reads),
 		locks: new(locks), prepares: new(prepares), decisions: new(decisions),
-		recovery: new(recovery), clearings: new(clearings),
+		recovery: new(recovery), clearings: new(clearings), deposits: &deposits{group: g},
 		closing: new(Closing), feed: new(eventFeed),
 		leaseIndex: new(leaseIndex), following: new(following), fence: new(fence),
 		outbox: new(outbox), compaction: new(Compaction), idling: new(Idling),
@@ -142,11 +142,11 @@ func (r *Replica) connectTwoPhase() {
 	*r.prepares = prepares{
 		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions, reads: r.reads,
 		decisions: r.decisions, clearings: r.clearings, closing: r.closing,
-		leaseIndex: r.leaseIndex,
+		leaseIndex: r.leaseIndex, deposits: r.deposits,
 	}
 	*r.decisions = decisions{
 		group: g, locks: r.locks, prepares: r.prepares, reads: r.reads, revisions: r.revisions,
-		clearings: r.clearings, feed: r.feed,
+		clearings: r.clearings, feed: r.feed, deposits: r.deposits,
 	}
 	*r.fence = fence{
 		entryWaits: entryWaits{group: g}, queue: r.queue, locks: r.locks, splits: r.splits,
@@ -174,7 +174,7 @@ func (r *Replica) inOrder() []component {
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
 		r.closing, r.feed, r.members, r.members.quarantine, r.comparison, r.rivals, r.samples,
-		r.reads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
+		r.reads, r.queue, r.revisions, r.prepares, r.deposits, r.recovery, r.idling,
 	}
 }
 
@@ -204,6 +204,8 @@ func (r *Replica) byKind() []applier {
 		kindFollow:       r.following.apply,
 		kindFence:        r.fence.apply,
 		kindTenantMap:    r.clusterMap.apply,
+
+		kindPrepareValues: r.prepares.apply,
 	}
 }
 

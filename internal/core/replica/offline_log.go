@@ -146,6 +146,7 @@ func LastPartner(e engine.Reader, g *raftlog.Group, shard kv.ShardID) (last kv.S
 		}),
 		eachStored(e, shard, keyspace.KindOutcome, func(b []byte) error { return decided(0, b) }),
 		eachUnapplied(g, &st, kindPrepare, prepared),
+		eachUnapplied(g, &st, kindPrepareValues, prepared),
 		eachUnapplied(g, &st, kindDecide, decided),
 		eachUnapplied(g, &st, kindDecideBatch, decided))
 	return last, err

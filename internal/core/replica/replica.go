@@ -31,6 +31,7 @@ type Replica struct {
 	// Transactions over several shards.
 	locks     *locks
 	prepares  *prepares
+	deposits  *deposits
 	decisions *decisions
 	recovery  *recovery
 	clearings *clearings

@@ -30,6 +30,8 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.decisions.submitResolve(now, from, req.Resolve, out)
 	case req.CheckTxn != nil:
 		r.recovery.submit(now, from, req.CheckTxn, out)
+	case req.Deposit != nil:
+		r.deposits.submit(now, from, req.Deposit, out)
 	case req.Fence != nil:
 		r.fence.submit(now, from, req.Fence, out)
 	case req.Merge != nil:

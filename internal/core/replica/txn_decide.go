@@ -23,6 +23,7 @@ type decisions struct {
 	revisions *Revisions
 	clearings *clearings
 	feed      *eventFeed
+	deposits  *deposits
 	outcomes  map[wire.TxnID]*outcome
 	// lastAborts are kept for ever. order has all other outcomes, which are forgotten in order.
 	lastAborts lastAborts
@@ -242,6 +243,7 @@ func (d *decisions) applyPart(b engine.Batch, h *txnLocks, rev kv.Revision, effe
 	if err != nil {
 		return err
 	}
+	d.deposits.drop(h.deposits...)
 	for _, p := range parts {
 		if err := d.applyWrites(b, rev+kv.Revision(p.Offset), p.Part); err != nil {
 			return err
@@ -280,7 +282,7 @@ func (d *decisions) partOf(
 			h.txn, rev, d.closed.upTo, h.lower)
 	}
 	ranges, err := h.rangesToClear(rev, effect)
-	return parts, ranges, err
+	return parts, ranges, errors.Join(err, h.setValues(parts))
 }
 
 // decodePart decodes and checks an effect, which may be empty. It returns the writes that it

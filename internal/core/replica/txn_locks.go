@@ -46,6 +46,8 @@ type txnLocks struct {
 	// it is applied.
 	deciding bool
 	waiting  []Origin
+	// deposits are the IDs of those of its values that this leader had as deposits.
+	deposits []wire.TxnID
 	// clear is set once a committed transaction deletes the locked range in parts.
 	clear *rangeClear
 	// asked is when the primary shard was last asked for the outcome.

@@ -29,6 +29,7 @@ type prepares struct {
 	clearings  *clearings
 	closing    *Closing
 	leaseIndex *leaseIndex
+	deposits   *deposits
 	// waiting are the Prepares that wait for locks, in their order.
 	waiting []*waiter
 	// spent is the cost of the reads in this time slice. deferred is set if Prepares wait for
@@ -97,8 +98,8 @@ func (p *prepares) prepare(now wire.Instant, w *waiter, out *Output) {
 			p.state.applied.Revision, p.closed.upTo, p.closing.allocatedMax),
 	}}
 	h.transfer = wire.TransferTime(int(req.LongBytes))
-	data := appendPrepare([]byte{kindPrepare}, &h.prepareRecord)
-	if !p.proposeEntry(data) {
+	h.values, h.deposits = p.deposits.valuesOf(req.Values)
+	if !p.proposeEntry(h.entry()) {
 		p.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 		return
 	}
@@ -189,6 +190,7 @@ func (p *prepares) read(h *txnLocks, out *Output) {
 	p.answer(w.origin, &wire.Response{Prepared: &wire.Prepared{
 		PrepareIndex: h.prepareIndex, MultiRead: results, Skipped: h.lacks(w.req.Locks),
 		Missing: p.leaseIndex.missing(withKept(w.req.Leases, &results)),
+		Values:  h.answerValues(w.req.Values),
 	}}, out)
 }
 

@@ -15,7 +15,8 @@ import (
 // the prepare and decide records while they are needed. Numbers are uvarints, byte
 // strings begin with their length.
 //
-//	prepare  txn primary lower, count of locks, of each: write:0|1 start has-end:0|1 [end]
+//	prepare  txn primary lower, count of locks, of each: write:0|1 start has-end:0|1 [end],
+//	         [count of values, values]
 //	decide   txn commit:0|1 revision effect, count of others, of each: shard prepare-index effect
 //	resolve  txn prepare-index commit:0|1 revision effect
 //	forget   count of txns, txns
@@ -29,6 +30,8 @@ type prepareRecord struct {
 	// lower is below the revision that the transaction may get.
 	lower kv.Revision
 	locks []wire.Lock
+	// values are those of wire.Prepare. One that the leader has lacked is empty.
+	values [][]byte
 }
 
 // decideRecord has the outcome of a transaction, in its primary shard.
@@ -83,6 +86,17 @@ func appendPrepare(buf []byte, p *prepareRecord) []byte {
 			buf = appendString(buf, l.End)
 		}
 	}
+	if len(p.values) == 0 {
+		return buf
+	}
+	size := binary.MaxVarintLen32
+	for _, value := range p.values {
+		size += binary.MaxVarintLen32 + len(value)
+	}
+	buf = binary.AppendUvarint(slices.Grow(buf, size), uint64(len(p.values)))
+	for _, value := range p.values {
+		buf = appendString(buf, value)
+	}
 	return buf
 }
 
@@ -132,7 +146,22 @@ func decodePrepare(data []byte) (*prepareRecord, error) {
 			l.End = in.string()
 		}
 	}
+	if len(in.rest) > 0 {
+		p.values = make([][]byte, in.count(1))
+		in.bad = in.bad || len(p.values) == 0
+	}
+	for i := range p.values {
+		p.values[i] = in.string()
+	}
 	return p, in.end("prepare")
+}
+
+// entry returns the payload of the record's log entry.
+func (p *prepareRecord) entry() []byte {
+	if len(p.values) > 0 {
+		return appendPrepare([]byte{kindPrepareValues}, p)
+	}
+	return appendPrepare([]byte{kindPrepare}, p)
 }
 
 // entry returns the payload of the record's log entry.

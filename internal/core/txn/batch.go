@@ -43,9 +43,10 @@ const (
 )
 
 // CostOf returns the cost of a transaction. For a batch it must write, but not just delete a range,
-// which may have any number of keys. It must not read at a revision that it names.
-func CostOf(req *kv.TxnRequest) Cost {
-	c := Cost{Class: Short, Bytes: req.Size(), Walks: walks(req)}
+// which may have any number of keys. It must not read at a revision that it names. deposited is the
+// size of the values that req is without.
+func CostOf(req *kv.TxnRequest, deposited int) Cost {
+	c := Cost{Class: Short, Bytes: req.Size() + deposited, Walks: walks(req)}
 	for _, r := range mvcc.Spans(req) {
 		if c.Keys++; !r.IsPoint() {
 			c.Class, c.Keys = Ranged, c.Keys+rangeKeys-1
@@ -114,7 +115,8 @@ func (t *Try) isBatch() bool { return t.wanted != nil }
 // errUnread means that a shard could not read a key, mostly because the answer was full.
 var errUnread = fmt.Errorf("%w: the reads of a batch", kv.ErrTooLarge)
 
-// checkKeys returns an error if a transaction names keys that its batch has not locked or read.
+// checkKeys returns an error if a transaction names keys that its batch has not locked or read, or
+// values that the shards lack.
 func (t *Try) checkKeys(req *kv.TxnRequest) error {
 	lacksLock := func(r kv.Range) bool { // a wider lock is that of another transaction
 		return t.unlocked.Overlaps(r) && slices.ContainsFunc(t.skipped, r.ContainsRange)
@@ -124,6 +126,8 @@ func (t *Try) checkKeys(req *kv.TxnRequest) error {
 		return kv.ErrConflict
 	case len(t.unread) > 0 && slices.ContainsFunc(mvcc.Spans(req), t.unread.Overlaps):
 		return errUnread
+	case t.lacksValues(req):
+		return ErrNoValues
 	}
 	return nil
 }

@@ -25,8 +25,7 @@ func TestBatchIsOneAfterTheOther(t *testing.T) {
 		if seed%5 == 0 {
 			w.selectInBatch(req)
 		}
-		try := NewBatch(wire.TxnID{Node: 1, Seq: 1}, req, &w.shards,
-			func(kv.ShardID) bool { return false }, func(i int) bool { return i != unwanted })
+		try := w.newBatch(req, int(seed%2), func(i int) bool { return i != unwanted })
 		if err := w.run(t, try); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -34,7 +33,7 @@ func TestBatchIsOneAfterTheOther(t *testing.T) {
 		if try.Writes() {
 			rev++
 		}
-		writes := batchWrites(t, try, rev)
+		writes := w.batchWrites(t, try, rev)
 		var want []string
 		for i, got := range try.Response(rev).Results {
 			if got.Txn == nil && (i == unwanted || w.mayBeLeftOut(req.Success[i].Txn, before)) {
@@ -62,12 +61,44 @@ func TestBatchIsOneAfterTheOther(t *testing.T) {
 	}
 }
 
+// newBatch plans a batch whose values of at least bytesMin are deposited; none if that is 0.
+func (w *world) newBatch(req *kv.TxnRequest, bytesMin int, wanted func(int) bool) *Try {
+	w.deposits = map[wire.TxnID][]byte{}
+	id, rests, all := wire.TxnID{Node: 1}, []*wire.Sequence(nil), &kv.TxnRequest{}
+	newID := func() wire.TxnID { id.Seq++; return id }
+	for _, op := range req.Success {
+		rest, deposits := Deposit(op.Txn, bytesMin, &w.shards, newID)
+		rests, all.Success = append(rests, rest), append(all.Success, kv.Op{Txn: &rest.Txn})
+		for _, d := range deposits {
+			for _, v := range d.Deposit.Values {
+				w.deposits[v.ID] = v.Data
+			}
+		}
+	}
+	try := NewBatch(newID(), all, &w.shards, func(kv.ShardID) bool { return false }, wanted)
+	for _, rest := range rests {
+		try.UseDeposits(&rest.Txn, rest.Deposits)
+	}
+	return try
+}
+
+// prepared answers a Prepare with deposits.
+func (w *world) prepared(p *wire.Prepare, told *wire.MultiReadResponse) *wire.Response {
+	values := slices.Clone(p.Values)
+	for i, v := range values {
+		if v.Read {
+			values[i].Data = w.deposits[v.ID]
+		}
+	}
+	return &wire.Response{Prepared: &wire.Prepared{MultiRead: *told, Values: values}}
+}
+
 // batch draws transactions that can be in a batch.
 func (w *world) batch() *kv.TxnRequest {
 	req := &kv.TxnRequest{}
 	for n := 2 + w.rng.IntN(8); len(req.Success) < n; {
 		txn := w.txn(1)
-		if CostOf(txn).Class != Unbatched && kv.DefaultLimits.CheckTxn(txn) == nil {
+		if CostOf(txn, 0).Class != Unbatched && kv.DefaultLimits.CheckTxn(txn) == nil {
 			req.Success = append(req.Success, kv.Op{Txn: txn})
 		}
 	}
@@ -154,10 +185,10 @@ func (w *world) expect(
 }
 
 // batchWrites returns what the effects of all shards write, sorted.
-func batchWrites(t *testing.T, try *Try, rev kv.Revision) (writes []string) {
+func (w *world) batchWrites(t *testing.T, try *Try, rev kv.Revision) (writes []string) {
 	t.Helper()
 	d := try.Commit(rev)
-	for _, p := range append([]wire.Part{{Effect: d.Effect}}, d.Others...) {
+	for _, p := range append([]wire.Part{{Shard: try.Primary(), Effect: d.Effect}}, d.Others...) {
 		if len(p.Effect) == 0 {
 			continue
 		}
@@ -167,7 +198,12 @@ func batchWrites(t *testing.T, try *Try, rev kv.Revision) (writes []string) {
 		}
 		for _, part := range parts {
 			for i, sub := range part.Subs {
-				writes = append(writes, placed(rev+kv.Revision(part.Offset), sub, &part.Writes[i]))
+				write := &part.Writes[i]
+				if n := write.Prepared; n != 0 {
+					id := try.byShard[p.Shard].prepare.Values[n-1].ID
+					write.Value, write.Prepared = w.deposits[id], 0
+				}
+				writes = append(writes, placed(rev+kv.Revision(part.Offset), sub, write))
 			}
 		}
 	}

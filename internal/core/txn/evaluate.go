@@ -26,6 +26,7 @@ func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 	if err != nil {
 		return err
 	}
+	t.takeValues()
 	unseen := t.countUnseen(found)
 	view := mvcc.View{
 		Reader: memory.New(), Current: kv.RevisionMax, Assigned: kv.FirstRevision,

@@ -131,11 +131,12 @@ func show(r *kv.TxnResponse) string {
 
 // world is a store with some history, and a division into shards.
 type world struct {
-	rng    *rand.Rand
-	engine engine.Engine
-	last   kv.Revision
-	floor  kv.Revision
-	splits []string
+	deposits map[wire.TxnID][]byte
+	rng      *rand.Rand
+	engine   engine.Engine
+	last     kv.Revision
+	floor    kv.Revision
+	splits   []string
 	// values is how many different ones there are. With few, compares of ranges often hold.
 	values int
 	shards placement.Map
@@ -240,7 +241,11 @@ func (w *world) run(t *testing.T, try *Try) error {
 			read = &ask.Prepare.MultiRead
 		}
 		told := w.multiRead(t, s, read)
-		if _, err := try.Take(s.ID, &wire.Response{MultiRead: told}); err != nil {
+		resp := &wire.Response{MultiRead: told}
+		if ask.Prepare != nil && len(ask.Prepare.Values) > 0 {
+			resp = w.prepared(ask.Prepare, told)
+		}
+		if _, err := try.Take(s.ID, resp); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -37,6 +37,10 @@ type Try struct {
 	// skipped are the locks that it did not get, and unlocked their keys. Reads of unread failed.
 	skipped          []kv.Range
 	unlocked, unread kv.RangeSet
+	// prepared has mvcc.Write.Prepared for the puts of long values: see values.go. lacking has
+	// those whose value a shard does not have.
+	prepared map[*kv.PutRequest]uint32
+	lacking  map[*kv.PutRequest]bool
 	// clears means that the try deletes ranges with many keys: see clear.go. segments are in the
 	// order of their keys, and cleared counts the keys of those that are deleted.
 	clears   bool
@@ -62,6 +66,9 @@ type part struct {
 	wide []kv.RangeRequest
 	// answers has the indexes of the reads that are parts of answered ones, or of compares.
 	answers map[int]bool
+	// puts has the put of each of prepare.Values. valuesRead caches the keys of readsValue.
+	puts       []*kv.PutRequest
+	valuesRead *kv.RangeSet
 	// effect is set in a try that clears.
 	effect mvcc.Mixed
 }
@@ -166,7 +173,8 @@ func (t *Try) Take(shard kv.ShardID, resp *wire.Response) (all bool, err error) 
 	if p.prepared = resp.Prepared; resp.MultiRead != nil {
 		p.prepared = &wire.Prepared{MultiRead: *resp.MultiRead}
 	}
-	if p.prepared == nil || len(p.prepared.MultiRead.Results) != len(p.prepare.MultiRead.Reads) {
+	if p.prepared == nil || len(p.prepared.MultiRead.Results) != len(p.prepare.MultiRead.Reads) ||
+		len(p.prepared.Values) != len(p.prepare.Values) {
 		return false, fmt.Errorf("%w: shard %v answers something else", kv.ErrCorrupt, shard)
 	}
 	return !slices.ContainsFunc(t.parts, func(p *part) bool { return p.prepared == nil }), nil
@@ -199,7 +207,7 @@ func (t *Try) Bytes() (n int) {
 // Active implements mvcc.Leases: a key can be attached to a lease that is active in its
 // shard.
 func (t *Try) Active(key []byte, id kv.LeaseID) bool {
-	return !slices.Contains(t.byShard[t.shards.Locate(key).ID].prepared.Missing, id)
+	return !slices.Contains(t.partOf(key).prepared.Missing, id)
 }
 
 // ShardsWithout returns the shards in which a lease is not known to be active, although

@@ -112,6 +112,8 @@ func TestSizeHintOfLongLists(t *testing.T) {
 	results := slices.Repeat([]kv.Result{{Put: &kv.PutResponse{Prev: &pair, Version: -1}}}, count)
 	range200 := read.Range
 	event := ShardEvent{Event: kv.Event{KV: pair, Prev: &pair, Deleted: true}, Sub: 1<<32 - 1}
+	id := TxnID{Node: most, Seq: most}
+	values := slices.Repeat([]Value{{ID: id, Data: pair.Key, Read: true, Key: pair.Key}}, count)
 	part := Part{Shard: 1<<32 - 1, PrepareIndex: most, Effect: make([]byte, 200)}
 	for _, m := range []Message{
 		{Request: &Request{MultiRead: &MultiRead{
@@ -121,6 +123,10 @@ func TestSizeHintOfLongLists(t *testing.T) {
 			Locks:  slices.Repeat([]Lock{{Range: range200, Write: true}}, count),
 			Leases: slices.Repeat([]kv.LeaseID{-1}, count),
 		}}},
+		{Request: &Request{Prepare: &Prepare{Values: values}}},
+		{Request: &Request{Deposit: &Deposit{Values: values, Timeout: -1}}},
+		{Request: &Request{Sequence: &Sequence{Deposits: slices.Repeat([]TxnID{id}, count)}}},
+		{Response: &Response{Prepared: &Prepared{Values: values}}},
 		{Request: &Request{Decide: &Decide{Others: slices.Repeat([]Part{part}, count)}}},
 		{Response: &Response{MultiRead: &MultiReadResponse{Results: slices.Repeat([]ReadResult{{
 			Code: 255, Text: "text", Range: kv.RangeResponse{Revision: -1, More: true, Count: -1},

@@ -75,6 +75,25 @@ type Prepare struct {
 	// After is the Seq of a committed try of the same node. The request may wait for its locks even
 	// without Wait.
 	After uint64
+	// Values are stored with the locks. The effects of a Decide refer to them by their positions.
+	Values []Value
+}
+
+// Value is the long value of a put in a transaction over several shards.
+type Value struct {
+	// ID names a value that is deposited. In a Prepare it then has no Data, and Read asks for that.
+	ID   TxnID
+	Data []byte
+	Read bool
+	// Key is set in a Deposit.
+	Key []byte
+}
+
+// Deposit gives values to the leader of their shard, for a Prepare that comes within Timeout. The
+// leader has them only in memory. It is idempotent, and answered with an empty Outcome.
+type Deposit struct {
+	Values  []Value
+	Timeout time.Duration
 }
 
 // Empty reports whether this is a heartbeat. A batch prepares the system shard without keys.
@@ -91,13 +110,20 @@ type Prepared struct {
 	Missing []kv.LeaseID
 	// Skipped are the locks of a batch that were not taken. What was read of their keys is void.
 	Skipped []Lock
+	// Values has one for each of the request. It has the same ID, unless the shard lacks it.
+	Values []Value
 }
 
 // Sequence asks the leader of the system shard to run a transaction over several shards, in a
-// batch. It must not be sent twice, and is answered as a Request.Txn is.
+// batch. It must not be sent twice, and is answered as a Request.Txn is. CodeAborted leaves a
+// transaction with deposits to the sender.
 type Sequence struct {
 	Txn     kv.TxnRequest
 	Timeout time.Duration
+	// Deposits, unless empty, has an ID for each put of Txn, depth first: zero if the put has its
+	// value. DepositedBytes is the size of the others.
+	Deposits       []TxnID
+	DepositedBytes uint32
 }
 
 // Decide asks the primary shard to commit a prepared transaction. It is idempotent, and

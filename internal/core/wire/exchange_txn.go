@@ -35,14 +35,18 @@ const (
 	prepareLongBytes = 7<<2 | kindUint
 	prepareBatch     = 8<<2 | kindUint
 	prepareAfter     = 9<<2 | kindUint
+	prepareValues    = 10<<2 | kindList
 
 	preparedPrepareIndex = 1<<2 | kindUint
 	preparedMultiRead    = 2<<2 | kindStruct
 	preparedMissing      = 3<<2 | kindBytes
 	preparedSkipped      = 4<<2 | kindList
+	preparedValues       = 5<<2 | kindList
 
-	sequenceTxn     = 1<<2 | kindStruct
-	sequenceTimeout = 2<<2 | kindUint
+	sequenceTxn            = 1<<2 | kindStruct
+	sequenceTimeout        = 2<<2 | kindUint
+	sequenceDeposits       = 3<<2 | kindList
+	sequenceDepositedBytes = 4<<2 | kindUint
 )
 
 const (
@@ -68,7 +72,11 @@ const (
 )
 
 func appendTxnID(buf []byte, tag byte, id TxnID) []byte {
-	buf = appendUint(append(buf, tag), txnIDNode, uint64(id.Node))
+	return appendIDFields(append(buf, tag), &id)
+}
+
+func appendIDFields(buf []byte, id *TxnID) []byte {
+	buf = appendUint(buf, txnIDNode, uint64(id.Node))
 	buf = appendUint(buf, txnIDSeq, id.Seq)
 	return appendEnd(buf)
 }
@@ -147,6 +155,7 @@ func appendPrepare(buf []byte, q *Prepare) []byte {
 	buf = appendUint(buf, prepareLongBytes, uint64(q.LongBytes))
 	buf = appendUint(buf, prepareBatch, uint64(q.Batch))
 	buf = appendUint(buf, prepareAfter, q.After)
+	buf = appendElements(buf, prepareValues, q.Values, appendValue)
 	return appendEnd(buf)
 }
 
@@ -170,6 +179,8 @@ func (r *reader) prepare() *Prepare {
 			out.Batch = uint32(r.uintMax(math.MaxUint32))
 		case prepareAfter:
 			out.After = r.uint()
+		case prepareValues:
+			out.Values = elements(r, valueSizeMin, (*reader).value)
 		case prepareWait:
 			out.Wait = r.bool()
 		default:
@@ -184,6 +195,7 @@ func appendPrepared(buf []byte, p *Prepared) []byte {
 	buf = appendMultiReadResponse(append(buf, preparedMultiRead), &p.MultiRead)
 	buf = appendNumbers(buf, preparedMissing, p.Missing)
 	buf = appendElements(buf, preparedSkipped, p.Skipped, appendLock)
+	buf = appendElements(buf, preparedValues, p.Values, appendValue)
 	return appendEnd(buf)
 }
 
@@ -197,6 +209,8 @@ func (r *reader) prepared() *Prepared {
 			r.multiReadResponse(&out.MultiRead)
 		case preparedSkipped:
 			out.Skipped = elements(r, lockSizeMin, (*reader).lock)
+		case preparedValues:
+			out.Values = elements(r, valueSizeMin, (*reader).value)
 		case preparedMissing:
 			out.Missing = numbers[kv.LeaseID](r, math.MaxUint64)
 		default:
@@ -208,7 +222,9 @@ func (r *reader) prepared() *Prepared {
 
 func appendSequence(buf []byte, q *Sequence) []byte {
 	buf = appendTxn(append(buf, sequenceTxn), &q.Txn)
-	return appendEnd(appendUint(buf, sequenceTimeout, uint64(q.Timeout)))
+	buf = appendUint(buf, sequenceTimeout, uint64(q.Timeout))
+	buf = appendElements(buf, sequenceDeposits, q.Deposits, appendIDFields)
+	return appendEnd(appendUint(buf, sequenceDepositedBytes, uint64(q.DepositedBytes)))
 }
 
 func (r *reader) sequence() *Sequence {
@@ -219,6 +235,10 @@ func (r *reader) sequence() *Sequence {
 			out.Txn = *r.txn()
 		case sequenceTimeout:
 			out.Timeout = time.Duration(r.uint())
+		case sequenceDeposits:
+			out.Deposits = elements(r, 1, func(r *reader, id *TxnID) { *id = r.txnID() })
+		case sequenceDepositedBytes:
+			out.DepositedBytes = uint32(r.uintMax(math.MaxUint32))
 		default:
 			r.skip(tag)
 		}

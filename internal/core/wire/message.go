@@ -133,6 +133,7 @@ type Request struct {
 	// Oracle asks the system shard for revisions.
 	Oracle     *OracleRequest
 	MultiRead  *MultiRead
+	Deposit    *Deposit
 	Sequence   *Sequence
 	Prepare    *Prepare
 	Decide     *Decide

@@ -32,6 +32,7 @@ const (
 	requestMapVersion = 29<<2 | kindUint
 	requestFence      = 30<<2 | kindStruct
 	requestCompare    = 31<<2 | kindStruct
+	requestDeposit    = 32<<2 | kindStruct
 
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
@@ -64,6 +65,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendMapRequest(append(buf, requestMap), q.Map)
 	case q.MultiRead != nil:
 		buf = appendMultiRead(append(buf, requestMultiRead), q.MultiRead)
+	case q.Deposit != nil:
+		buf = appendDeposit(append(buf, requestDeposit), q.Deposit)
 	case q.Sequence != nil:
 		buf = appendSequence(append(buf, requestSequence), q.Sequence)
 	case q.Prepare != nil:
@@ -130,7 +133,7 @@ func (r *reader) request(out *Request) {
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
 		out.Follow != nil, out.Sequence != nil, out.Fence != nil, out.Compare != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
-		out.Merge != nil, out.Versions != nil))
+		out.Merge != nil, out.Versions != nil, out.Deposit != nil))
 }
 
 // requestBetweenNodes reads the field of a Request after tag, if its type is in
@@ -140,6 +143,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 	case requestMultiRead:
 		out.MultiRead = new(MultiRead)
 		r.multiRead(out.MultiRead)
+	case requestDeposit:
+		out.Deposit = r.deposit()
 	case requestSequence:
 		out.Sequence = r.sequence()
 	case requestPrepare:

@@ -50,7 +50,9 @@ func requestSize(q *Request) int {
 	case q.Txn != nil:
 		return txnSize(q.Txn)
 	case q.Sequence != nil:
-		return txnSize(&q.Sequence.Txn)
+		return txnSize(&q.Sequence.Txn) + elementOverheadBytes*len(q.Sequence.Deposits)
+	case q.Deposit != nil:
+		return valuesSize(q.Deposit.Values)
 	case q.Range != nil:
 		return rangeSize(&q.Range.RangeRequest)
 	case q.MultiRead != nil:
@@ -134,7 +136,7 @@ func responseSize(p *Response) int {
 		size += multiReadResponseSize(p.MultiRead)
 	case p.Prepared != nil:
 		size += multiReadResponseSize(&p.Prepared.MultiRead) + numbersSize(p.Prepared.Missing) +
-			locksSize(p.Prepared.Skipped)
+			locksSize(p.Prepared.Skipped) + valuesSize(p.Prepared.Values)
 	case p.Outcome != nil && p.Outcome.Part != nil:
 		size += partSize(p.Outcome.Part)
 	case p.EventBatch != nil:
@@ -204,7 +206,15 @@ func multiReadResponseSize(p *MultiReadResponse) int {
 }
 
 func prepareSize(q *Prepare) int {
-	return multiReadSize(&q.MultiRead) + numbersSize(q.Leases) + locksSize(q.Locks)
+	return multiReadSize(&q.MultiRead) + numbersSize(q.Leases) + locksSize(q.Locks) +
+		valuesSize(q.Values)
+}
+
+func valuesSize(values []Value) (size int) {
+	for i := range values {
+		size += 2*elementOverheadBytes + len(values[i].Key) + len(values[i].Data)
+	}
+	return size
 }
 
 func locksSize(locks []Lock) (size int) {

@@ -38,6 +38,8 @@ type call struct {
 	// sequenced means that the transaction joins this worker's batches. batch is the one it is in.
 	sequenced bool
 	batch     *batch
+	// deposits are those of its wire.Sequence. Only a batch can run a transaction that has any.
+	deposits []wire.TxnID
 	// scan reads a range over several shards.
 	scan *multiShardScan
 	// ownAccount backs req.account, unless the call shares another's.
@@ -190,7 +192,7 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 	if c.coordinator == nil {
 		c.coordinator = &txnCoordinator{calls: cs, call: c}
 		if c.then == nil || c.sequenced {
-			c.coordinator.cost = txn.CostOf(c.req.Txn)
+			c.coordinator.cost = txn.CostOf(c.req.Txn, 0)
 		}
 		if !c.sequenced { // or its sender has counted it
 			cs.coordinated++

@@ -131,6 +131,9 @@ type Request struct {
 	// Clears repeats a Txn that was too large, without listing the keys that it deletes. It needs
 	// txn.CanClear and feature.LargeTxnDeletes. A tenant's quota is not checked again.
 	Clears bool
+	// DirectBytes, unless 0, is the length from which on the values of a Txn over several shards go
+	// directly to their shards. It needs feature.PreparedValues.
+	DirectBytes int
 	// LongValues means that the answer to a range is probably long, even for a single key.
 	LongValues bool
 	// account measures the request, or the one for which the worker makes it.

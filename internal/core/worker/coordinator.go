@@ -26,6 +26,8 @@ type txnCoordinator struct {
 	tries int
 	// unsent are the try's requests to the shards that were not asked yet.
 	unsent []wire.Request
+	// forwarding goes to the sequencer once the shards have taken its deposits.
+	forwarding *wire.Sequence
 	// inLine means that a try met locks of other transactions. From then on the
 	// coordinator prepares the shards one by one, and waits for locks.
 	inLine bool
@@ -55,6 +57,10 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 	if !t.calls.useMap(t.call) {
 		return
 	}
+	if len(t.call.deposits) > 0 {
+		t.calls.finish(t.call, Reply{Err: txn.ErrNoValues}) // its sender has them
+		return
+	}
 	if t.tries > 0 {
 		t.calls.coordinatedAgain++
 	}
@@ -81,12 +87,15 @@ func (t *txnCoordinator) noteSize(bytes int) {
 }
 
 func (t *txnCoordinator) plan() *txn.Try {
-	id := wire.TxnID{Node: t.calls.cfg.Node, Seq: t.calls.rpc.NextID()}
-	req, shards := t.call.req.Txn, t.calls.shards()
+	id, req, shards := t.calls.newTxnID(), t.call.req.Txn, t.calls.shards()
 	here := func(shard kv.ShardID) bool { return t.calls.rpc.LeaderOf(shard) == t.calls.cfg.Node }
 	switch {
 	case t.batch != nil:
-		return txn.NewBatch(id, req, shards, here, t.batch.wants)
+		try := txn.NewBatch(id, req, shards, here, t.batch.wants)
+		for _, c := range t.batch.members {
+			try.UseDeposits(c.req.Txn, c.deposits)
+		}
+		return try
 	case t.clears:
 		return txn.NewClear(id, req, shards, here)
 	}
@@ -94,8 +103,13 @@ func (t *txnCoordinator) plan() *txn.Try {
 	if req.DeletesRange() && t.calls.replicas.support.Has(feature.LargeDeletes) {
 		try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
 	}
+	if t.call.req.DirectBytes > 0 {
+		try.SendValues(t.call.req.DirectBytes)
+	}
 	return try
 }
+
+func (cs *calls) newTxnID() wire.TxnID { return wire.TxnID{Node: cs.cfg.Node, Seq: cs.rpc.NextID()} }
 
 // clearRange deletes a range that has too many keys to list them in one log entry: the
 // shards lock it and count its keys, and their leaders then delete them in parts, all at

@@ -1,7 +1,9 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
@@ -29,6 +31,8 @@ const (
 	// forwardFor is how long a worker forwards transactions after two have met.
 	forwardFor   = timing.Commit / 4
 	answerMargin = timing.Commit / 4
+	// A transaction that the sequencer returns runs on its own worker after returnsMax tries.
+	returnsMax = 4
 )
 
 // mayBatch reports whether all nodes can apply batches. A cluster that 0.1.0 has founded may
@@ -59,21 +63,53 @@ func (t *txnCoordinator) start(now wire.Instant) {
 		t.startTry(now) // a lone transaction saves the round trip
 		return
 	}
+	t.forward(now)
+}
+
+// forward sends the long values of a transaction to their shards, and then the rest to the
+// sequencer.
+func (t *txnCoordinator) forward(now wire.Instant) {
+	c, cs := t.call, t.calls
+	if !cs.useMap(c) {
+		return
+	}
+	var deposits []wire.Request
+	t.forwarding, deposits = txn.Deposit(c.req.Txn, c.req.DirectBytes, cs.shards(), cs.newTxnID)
+	for _, req := range deposits {
+		req.Deposit.Timeout = t.timeLeft(now)
+		cs.askShard(now, c, req.Shard, req)
+	}
+	t.forwardOnceDeposited(now)
+}
+
+func (t *txnCoordinator) forwardOnceDeposited(now wire.Instant) {
+	c, cs := t.call, t.calls
+	if slices.ContainsFunc(c.shardCalls, func(sc *shardCall) bool { return !sc.done }) {
+		return
+	}
 	// The sequencer gives up first, since it knows whether the transaction may have committed.
-	left := time.Duration(max(c.req.Deadline-now, 0))
-	left -= min(left/4, cs.cfg.Timing.Duration(answerMargin))
-	cs.askShard(now, c, kv.SystemShard, wire.Request{
-		Sequence: &wire.Sequence{Txn: *c.req.Txn, Timeout: left},
-	})
+	left := t.timeLeft(now)
+	t.forwarding.Timeout = left - min(left/4, cs.cfg.Timing.Duration(answerMargin))
+	cs.askShard(now, c, kv.SystemShard, wire.Request{Sequence: t.forwarding})
+}
+
+func (t *txnCoordinator) timeLeft(now wire.Instant) time.Duration {
+	return time.Duration(max(t.call.req.Deadline-now, 0))
 }
 
 // sequencerAnswered takes the answer to a forwarded transaction.
 func (t *txnCoordinator) sequencerAnswered(now wire.Instant, resp *wire.Response) {
-	if resp.Code != wire.CodeInvalid {
+	switch resp.Code {
+	case wire.CodeInvalid:
+		t.call.sequenced = true // 0.1.0 has no sequencer, so this worker is its own
+	case wire.CodeAborted:
+		if t.tries++; t.tries >= returnsMax {
+			t.cost, t.inLine = txn.Cost{}, true
+		}
+	default:
 		t.calls.finish(t.call, Reply{Txn: resp.Txn, Err: resp.Err()})
 		return
 	}
-	t.call.sequenced = true // 0.1.0 has no sequencer, so this worker is its own
 	t.tryAgain(now)
 }
 
@@ -104,11 +140,19 @@ func (w *Worker) sequence(now wire.Instant, from replica.Origin, req *wire.Seque
 		if r.Err != nil {
 			resp.Text = r.Err.Error()
 		}
+		if errors.Is(r.Err, txn.ErrNoValues) {
+			resp.Code = wire.CodeAborted
+		}
 		w.respond(from, resp)
 	}
 	deadline := now + wire.Instant(min(req.Timeout, w.cfg.Timing.RequestTimeout))
-	w.calls.begin(now, &call{
+	c := &call{
 		req:       Request{Txn: &req.Txn, Deadline: deadline, Routed: from.MapVersion},
-		sequenced: true, then: answer,
-	})
+		sequenced: true, deposits: req.Deposits, then: answer,
+	}
+	if len(c.deposits) > 0 { // it must not go to a shard as it is, even if one has all its keys
+		c.req.Txn = txn.WithOwnPuts(&req.Txn)
+		w.calls.coordinate(c).cost = txn.CostOf(c.req.Txn, int(req.DepositedBytes))
+	}
+	w.calls.begin(now, c)
 }

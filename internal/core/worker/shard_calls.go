@@ -52,6 +52,10 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	if req.Decide != nil {
 		p.Timeout += timing.Timeout(req.TransferTime())
 	}
+	if req.Deposit != nil || req.Prepare != nil && c.req.DirectBytes > 0 {
+		p.Timeout += timing.Timeout(req.TransferTime())
+		p.TimeoutMax = readTimeoutMax
+	}
 	if req.Range != nil {
 		plan := c.req.ReadPlan(cs.shards())
 		p.AnyReplica, p.Near = plan == readplan.Local, plan.OnFollower()
@@ -148,6 +152,8 @@ func (cs *calls) restart(c *call, at wire.Instant) {
 func (cs *calls) shardSucceeded(now wire.Instant, sc *shardCall, resp *wire.Response) {
 	c := sc.call
 	switch {
+	case sc.Request.Deposit != nil:
+		c.coordinator.forwardOnceDeposited(now)
 	case c.coordinator != nil:
 		c.coordinator.shardPrepared(now, sc, resp)
 	case sc.Request.Txn != nil:
