@@ -130,7 +130,8 @@ func (m *monitor) members() (members []health.Member) {
 			Connected: link.Connected, Relayed: link.Via != 0, Connects: link.Counters.Connects,
 			Old: greeted && !feature.Findings.In(peer.Level), Stalls: link.Stalls,
 		}
-		member.Sent, member.Lost = n.transport.Packets(node.ID)
+		packets := n.transport.Packets(node.ID)
+		member.Sent, member.Lost, member.Queued = packets.Sent, packets.Lost, packets.Queued
 		members = append(members, member)
 	}
 	return members

@@ -88,7 +88,9 @@ func (m *linkMeter) round(to Member) (long bool) {
 	}
 	streak(&m.lasted, isSame)
 	m.sent.push(max(to.Sent-m.last.Sent, 0))
-	m.lost.push(to.Lost - m.last.Lost)
+	if m.lost.push(to.Lost - m.last.Lost); to.Queued && m.lost[0] > 0 {
+		m.lost[0] = 0 // that is how TCP finds the rate; another leader would lose as many
+	}
 	m.last = to
 	m.unheard++
 	return m.long.round(isSame && m.unheard == 1)

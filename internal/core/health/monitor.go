@@ -36,6 +36,8 @@ type Member struct {
 	// Connects counts the connections, Sent and Lost the packets of the current one.
 	Connects   uint64
 	Sent, Lost int64
+	// Queued is true while they wait for a saturated link.
+	Queued bool
 	// Stalls counts the last handshakes that have timed out, while short packets passed.
 	Stalls int
 	// Old is true if it runs a release that must not be probed.

@@ -31,6 +31,9 @@ func TestMonitor(t *testing.T) {
 		"much loss": {func(in *Measured, round int64) {
 			in.Members[1].Sent, in.Members[1].Lost = 10*round, round
 		}, LinkUnstable},
+		"a saturated link": {func(in *Measured, round int64) {
+			in.Members[1].Sent, in.Members[1].Lost, in.Members[1].Queued = 10*round, round, true
+		}, ""},
 		"little loss": {func(in *Measured, round int64) {
 			in.Members[1].Sent, in.Members[1].Lost = 1000*round, round
 		}, ""},

@@ -109,18 +109,24 @@ func (t *Transport) Via(to kv.NodeID) kv.NodeID {
 	return 0
 }
 
-// Packets returns how many packets the connection to a node has sent, and lost. Both are 0 if that
-// is unknown.
-func (t *Transport) Packets(to kv.NodeID) (sent, lost int64) {
+// Packets counts the packets with data that a connection has sent, and those that were lost.
+type Packets struct {
+	Sent, Lost int64
+	// Queued is true if they now wait for a saturated link.
+	Queued bool
+}
+
+// Packets returns those of the connection to a node, none if they are unknown.
+func (t *Transport) Packets(to kv.NodeID) Packets {
 	p := t.peer(to)
 	if p == nil {
-		return 0, 0
+		return Packets{}
 	}
 	p.mu.Lock()
 	out := p.out
 	p.mu.Unlock()
 	if out == nil {
-		return 0, 0
+		return Packets{}
 	}
 	return countPackets(out.socket)
 }

@@ -2,26 +2,32 @@ package transport
 
 import (
 	"net"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// countPackets returns how many packets with data a TCP connection has sent, and how many of them
-// were lost. Both are 0 if that is unknown.
-func countPackets(socket net.Conn) (sent, lost int64) {
+// queueDelayMin is by how much a round trip grows at least when packets wait for a saturated link.
+const queueDelayMin = 10 * time.Millisecond
+
+// countPackets returns the packets of a TCP connection, none if they are unknown.
+func countPackets(socket net.Conn) (p Packets) {
 	tcp, ok := socket.(*net.TCPConn)
 	if !ok {
-		return 0, 0
+		return p
 	}
 	raw, err := tcp.SyscallConn()
 	if err != nil {
-		return 0, 0
+		return p
 	}
 	_ = raw.Control(func(fd uintptr) { // it fails if the connection is closed
 		if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			// A packet that has arrived twice was only late.
-			sent, lost = int64(i.Data_segs_out), int64(i.Total_retrans)-int64(i.Dsack_dups)
+			p.Sent, p.Lost = int64(i.Data_segs_out), int64(i.Total_retrans)-int64(i.Dsack_dups)
+			// The kernel's round trips leave out the time for retransmissions.
+			least := time.Duration(i.Min_rtt) * time.Microsecond
+			p.Queued = time.Duration(i.Rtt)*time.Microsecond >= least+least/8+queueDelayMin
 		}
 	})
-	return sent, lost
+	return p
 }

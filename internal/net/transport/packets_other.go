@@ -5,4 +5,4 @@ package transport
 import "net"
 
 // countPackets knows nothing on this system.
-func countPackets(net.Conn) (sent, lost int64) { return 0, 0 }
+func countPackets(net.Conn) Packets { return Packets{} }
