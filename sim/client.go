@@ -143,7 +143,7 @@ func (c *cluster) directBytes(op *Op) int {
 	if op.Txn == nil || op.ID%3 == 0 || !c.mayUse(feature.PreparedValues) {
 		return 0
 	}
-	return [...]int{1, 1, 8, txn.LongValueBytes}[op.ID/3%4]
+	return [...]int{1, 1, 8, wire.LongValueBytes}[op.ID/3%4]
 }
 
 // giveUpAfter ends an operation that has no answer after a time. Where outcomes are forgotten

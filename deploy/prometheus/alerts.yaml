@@ -116,11 +116,15 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvormanyelections
 
       - alert: MiruvorOverloaded
-        expr: sum by (job, instance) (rate(miruvor_admission_refused_requests_total[5m])) > 1
+        expr: |
+          sum by (job, instance) (rate(miruvor_admission_refused_requests_total[5m])) > 1
+            or max by (job, node) (miruvor_findings{kind="shard_saturated"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests, because there are too many"
+          summary: >-
+            {{ if $labels.node }}Node {{ $labels.node }} leads a saturated shard{{ else -}}
+            {{ $labels.instance }} refuses requests, because there are too many{{ end }}
           runbook_url: docs/reference/alerts.md#miruvoroverloaded
 
       - alert: MiruvorLeasesNotRevoked

@@ -70,6 +70,9 @@ func (a *Account) awaitTokens(ctx context.Context, b *bucket, limit string, n, r
 	return nil
 }
 
+// LimitsBytes reports whether the account's turns may wait for its rate of bytes.
+func (a *Account) LimitsBytes() bool { return a != nil && a.share.Load().BytesPerSecond > 0 }
+
 // ChargeBytes counts bytes against the account's rate. It returns how long they should wait.
 func (a *Account) ChargeBytes(bytes int64) time.Duration {
 	if a == nil {

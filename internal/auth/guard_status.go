@@ -101,7 +101,7 @@ func redact(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	}
 	for _, st := range statuses {
 		st.Follow, st.Standbys = shownFollow(st.Follow, r.readsAll()), nil
-		st.Storage.SetAside = kv.SetAside{}
+		st.Storage.SetAside, st.Calls = kv.SetAside{}, nil
 		if !r.readsAll() || cmp.Or(r.home, defaultTenant).Shard != kv.DefaultTenant {
 			hideErrors(st)
 		}
@@ -119,7 +119,7 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 		})
 		for i := range st.Shards {
 			s := &st.Shards[i]
-			s.Start, s.End = shown[string(s.Start)], shown[string(s.End)]
+			s.Start, s.End, s.Traffic.Borders = shown[string(s.Start)], shown[string(s.End)], nil
 			for _, key := range []*[]byte{&s.Middle, &s.Traffic.Middle} {
 				if !r.mayRead(kv.PointRange(*key)) {
 					*key = nil

@@ -118,6 +118,8 @@ type Status struct {
 	Borders [][]byte `json:"-"`
 	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.
 	MapVersion uint64 `json:"map_version,omitempty"`
+	// Calls is nil if the node has had none lately, and for users without the role root.
+	Calls *Calls `json:"calls,omitempty"`
 	PlacementSettings
 }
 
@@ -277,9 +279,13 @@ type Traffic struct {
 	// in transactions over several shards.
 	Work    int64 `json:"work,omitempty"`
 	CutWork int64 `json:"cut_work,omitempty"`
-	// Middle is the key that halves the load. It is set if the node finds the shard busy
-	// enough for a split.
+	// WrittenBytes is the size of the values that the leader gets.
+	WrittenBytes int64 `json:"written_bytes_per_second,omitempty"`
+	// Middle is the key that halves the load. It is set if the shard could be split there, and is
+	// busy enough for the node's settings.
 	Middle []byte `json:"middle_base64,omitempty"`
+	// Borders come with Middle before the first split. They halve its halves, then the quarters.
+	Borders [][]byte `json:"borders_base64,omitempty"`
 	// MostlyFrom is the node that sent at least three quarters of the leader's load. It
 	// is 0 if there is none, or if that load was low.
 	MostlyFrom NodeID `json:"mostly_from,omitempty"`
@@ -287,6 +293,9 @@ type Traffic struct {
 
 // ReadsPerWrite is the CPU cost of a write, in reads.
 const ReadsPerWrite = 4
+
+// BytesPerWrite is how many bytes of values cost as much as one more write.
+const BytesPerWrite = 512
 
 // Load returns the total load in write equivalents per second.
 func (t Traffic) Load() int64 { return t.Writes + t.Reads/ReadsPerWrite }

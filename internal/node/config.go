@@ -147,8 +147,8 @@ type Config struct {
 	// leader counts, so give all nodes the same.
 	ReplaceAfter time.Duration
 	// AutoSplitBytes is the size at which a shard is split, AutoSplitLoad the load
-	// (kv.Traffic.Load); 0 is never. The leaders of the system shard and of the shard must
-	// both have them.
+	// (kv.Traffic.Load) or placement.BySaturation; 0 is never. The leaders of the system shard and
+	// of the shard must both have them.
 	AutoSplitBytes, AutoSplitLoad int64
 	// SnapshotRate limits the bytes a second of the snapshots that the node sends to
 	// new replicas and to those far behind; 0 is no limit.

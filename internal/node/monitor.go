@@ -64,6 +64,7 @@ func (m *monitor) facts() health.Facts {
 	_, facts.Wall = m.node.wall.read()
 	facts.Backup = m.node.backups.Job()
 	facts.Data = m.node.comparer.dataFacts()
+	facts.Saturated = m.node.mapKeeper.rebalancer.saturated()
 	return facts
 }
 

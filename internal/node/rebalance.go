@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -33,6 +34,8 @@ type rebalancer struct {
 	// losses are the nodes that no other node reaches, with the time until their
 	// replicas are replaced, 0 if they are being replaced.
 	losses map[kv.NodeID]time.Duration
+	// stuck is the planner's saturated shard that stays so.
+	stuck health.Saturation
 }
 
 // clusterControl has the methods of the node that mapKeeper and rebalancer call: they
@@ -50,6 +53,7 @@ func (p *rebalancer) step(ctx context.Context) {
 	standing := p.cluster.Standing()
 	if standing.Leader != standing.Node || standing.Leader == 0 {
 		p.planner = nil
+		p.setSaturated(health.Saturation{})
 		p.askLosses(ctx, standing.Leader)
 		return
 	}
@@ -82,6 +86,7 @@ func (p *rebalancer) plan(ctx context.Context) (step placement.Step, moving bool
 	// The nodes of the configuration have equal shares from the start, or nearly.
 	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.AskForSpread()
 	p.planner.Look(now, &m, reports)
+	p.setSaturated(p.planner.Stuck(&m, reports))
 	losses := p.planner.Losses(now, &m, reports)
 	err = p.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		var due bool
@@ -124,14 +129,7 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 	if step.Replicas > 0 && step.Replicas != placement.Everywhere {
 		p.log.Info("takes the number of copies from the settings", "replicas", step.Replicas)
 	}
-	if grown := step.Grown; grown != nil && grown.Load > 0 {
-		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
-			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At), event.Split)
-	} else if grown != nil {
-		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
-			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At),
-			event.Split)
-	}
+	p.logSplit(step.Grown)
 	if shrunk := step.Shrunk; shrunk != nil && shrunk.Cut {
 		p.log.Info("merges two shards, because many transactions span shards",
 			"shard", shrunk.Shard, "into", shrunk.Into, "bytes", shrunk.Bytes, event.Merge)
@@ -139,7 +137,27 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 		p.log.Info("merges two shards, because they are small and quiet", "shard", shrunk.Shard,
 			"into", shrunk.Into, "bytes", shrunk.Bytes, event.Merge)
 	}
-	for _, mv := range step.Moves {
+	p.logMoves(step.Moves)
+}
+
+func (p *rebalancer) logSplit(grown *placement.Growth) {
+	switch {
+	case grown == nil:
+	case grown.Latency > 0:
+		p.log.Info("splits a shard, because it is saturated", "shard", grown.Shard,
+			"latency", grown.Latency.Round(time.Millisecond), "at", string(grown.At), event.Split)
+	case grown.Load > 0:
+		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
+			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At), event.Split)
+	default:
+		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
+			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At),
+			event.Split)
+	}
+}
+
+func (p *rebalancer) logMoves(moves []placement.Move) {
+	for _, mv := range moves {
 		switch {
 		case mv.Lost:
 			p.log.Warn("replaces a copy of a node that nobody reaches", "shard", mv.Shard,
@@ -150,6 +168,9 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 		case mv.ClientNode != 0:
 			p.log.Info("has another node lead a shard, because its clients ask there",
 				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode), event.Move)
+		case mv.Saturated:
+			p.log.Info("has another node lead a shard, because it is saturated",
+				"shard", mv.Shard, event.Move)
 		case mv.Avoided:
 			p.log.Info("has another node lead a shard, because its leader avoids leading",
 				"shard", mv.Shard, event.Move)
@@ -164,6 +185,19 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To), event.Move)
 		}
 	}
+}
+
+func (p *rebalancer) setSaturated(s health.Saturation) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stuck = s
+}
+
+// saturated returns health.Facts.Saturated.
+func (p *rebalancer) saturated() health.Saturation {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stuck
 }
 
 func (p *rebalancer) nameOf(id kv.NodeID) string {

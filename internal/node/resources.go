@@ -32,6 +32,7 @@ type resources struct {
 	// systemState is the last known state of the system shard, nil at first.
 	systemState systemState
 	users       userTrust
+	calls       callMeter
 	completers  completers
 	measured    *measured
 	findings

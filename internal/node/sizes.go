@@ -44,21 +44,19 @@ const (
 // run measures until the node stops.
 func (z *shardSizes) run(r *resources) {
 	for sleep(r.stopping, maintainPause) {
-		if threads := r.threads.get(); len(threads) > 0 {
+		if threads := r.threads.get(); len(threads) > 0 && !time.Now().Before(z.at) {
+			r.calls.measure(time.Now(), r.cfg.Timers.Distance())
 			z.measure(threads, r.engine, &r.cfg, r.log)
 		}
 	}
 }
 
-// measure measures the shards of all threads, if that is due. For shards that should be
-// split it also finds the middle key.
+// measure measures the shards of all threads. For shards that should be split it also finds the
+// middle key.
 func (z *shardSizes) measure(
 	threads []*thread, e engine.Engine, cfg *Config, log *slog.Logger,
 ) {
 	began := time.Now()
-	if began.Before(z.at) {
-		return
-	}
 	known := map[kv.ShardID]shardSize{}
 	for _, t := range threads {
 		var shards []kv.ShardStatus

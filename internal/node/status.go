@@ -27,7 +27,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
-		Tenants: m.TenantsStatus(n.isRunning),
+		Tenants: m.TenantsStatus(n.isRunning), Calls: n.calls.last.Load(),
 	}
 	st.Revision, st.PartlyFull = n.answered.Get(), n.isPartlyFull(m)
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()

@@ -139,14 +139,14 @@ func (s *store) useFeaturesOf(ctx context.Context, req *kv.TxnRequest) error {
 // directBytes returns worker.Request.DirectBytes. During an upgrade the cluster does without.
 func (s *store) directBytes(ctx context.Context, req *kv.TxnRequest) int {
 	m := s.routes()
-	if len(m.Shards) == 1 || !txn.HasValueOf(req, txn.LongValueBytes) {
+	if len(m.Shards) == 1 || !txn.HasValueOf(req, wire.LongValueBytes) {
 		return 0
 	}
 	if s.shards.Map().Format() < feature.PreparedValues.Format() &&
 		(len(txn.ShardsOf(req, m)) == 1 || s.Use(ctx, feature.PreparedValues) != nil) {
 		return 0
 	}
-	return txn.LongValueBytes
+	return wire.LongValueBytes
 }
 
 // canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get
@@ -206,7 +206,7 @@ func (s *store) doAt(
 	if req.Map == nil {
 		req.Tenant, req.Routed, shard = s.tenant, kv.RouteOf(ctx), cmp.Or(s.tenant, shard)
 	}
-	slot := s.limiters.slot(shard, &req)
+	slot, began := s.limiters.slot(shard, &req), time.Now()
 	if err := s.admit(ctx, shard, &req, &slot); err != nil {
 		return worker.Reply{}, err
 	}
@@ -217,6 +217,9 @@ func (s *store) doAt(
 		r, err = s.doAdmitted(ctx, shard, &req, &slot)
 	}
 	s.measured.observeReply(&req, &r, err)
+	if err == nil && (req.Txn != nil || req.Range != nil) {
+		s.calls.observe(ctx, shard, &r, time.Since(began))
+	}
 	s.noteAnswer(&r)
 	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
 		s.routes().Oracle() == kv.SystemShard {

@@ -270,9 +270,9 @@ func (f flags) placement() {
 	f.add(&f.c.AutoSplit, "auto-split", "split shards at --auto-split-bytes or --auto-split-load")
 	f.size(&f.c.AutoSplitBytes, "auto-split-bytes",
 		"size at which a shard is split, on the disk of a node;\nat least 16MiB")
-	f.add(&f.c.AutoSplitLoad, "auto-split-load",
-		"writes a second at which a shard is split, if another node has\n"+
-			"capacity for half. Four reads count as a write. 0: never")
+	f.add((*splitLoad)(&f.c.AutoSplitLoad), "auto-split-load",
+		"when a shard is split, if another node has room. auto: once its\n"+
+			"calls wait. Else writes a second, or four times as many\nreads. 0: never")
 	f.add(&f.c.CompareInterval, "compare-interval",
 		"pause between two comparisons of a shard's replicas, and\n"+
 			"between two checks of the node's files")

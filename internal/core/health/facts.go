@@ -22,9 +22,10 @@ type Facts struct {
 	// Paused is for how long the process has not run lately, if that keeps happening.
 	Paused time.Duration `json:"paused,omitzero"`
 	// Hears has the peers that answer steadily, Links those with which something is wrong.
-	Hears []kv.NodeID `json:"hears,omitzero"`
-	Links []Link      `json:"links,omitzero"`
-	Data  DataFacts   `json:"data,omitzero"`
+	Hears     []kv.NodeID `json:"hears,omitzero"`
+	Links     []Link      `json:"links,omitzero"`
+	Data      DataFacts   `json:"data,omitzero"`
+	Saturated Saturation  `json:"saturated,omitzero"`
 }
 
 // Report is what one node knows of another, or of itself.

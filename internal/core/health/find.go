@@ -23,6 +23,7 @@ var rules = []struct {
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
 	{findSlowLinks, []kv.FindingKind{LinkSlow}},
 	{findLagging, []kv.FindingKind{ReplicaLags}},
+	{findSaturated, []kv.FindingKind{ShardSaturated}},
 	{findUnsoundData, []kv.FindingKind{
 		ReplicaDiffers, ReplicasDisagree, ComparisonOverdue, HistoriesMixed, FileDamaged,
 	}},

@@ -61,6 +61,7 @@ func (p *Planner) cutsTooMuch(shards []Shard, r *Reports) bool {
 	sum, size := r.traffic[shards[0].ID], r.sizeOf(&shards[0])
 	for i := 1; i < len(shards) && shards[i].Grown; i++ {
 		t := r.traffic[shards[i].ID]
+		sum.WrittenBytes += t.WrittenBytes
 		sum.Work, sum.CutWork = sum.Work+t.Work, sum.CutWork+t.CutWork
 		if size += r.sizeOf(&shards[i]); p.loads.isCut(&shards[i]) {
 			return splitLoses(sum) && size < p.SplitBytes-p.SplitBytes/mergePart
@@ -69,8 +70,12 @@ func (p *Planner) cutsTooMuch(shards []Shard, r *Reports) bool {
 	return false
 }
 
-// splitLoses reports whether each of two leaders has more to do than one would have alone.
-func splitLoses(t kv.Traffic) bool { return (t.Work-t.CutWork)/2+cost.Cut*t.CutWork > t.Work }
+// splitLoses reports whether each of two leaders has more to do than one would have alone. The
+// bytes that a leader gets are for its own shard.
+func splitLoses(t kv.Traffic) bool {
+	work := t.Work + t.WrittenBytes/kv.BytesPerWrite
+	return (work-t.CutWork)/2+cost.Cut*t.CutWork > work
+}
 
 // areRoomy reports whether all these nodes may get a replica that the shard could do without.
 func (r *Reports) areRoomy(nodes []kv.NodeID, s *Shard) bool {

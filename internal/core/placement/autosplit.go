@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -14,12 +15,14 @@ type Growth struct {
 	Shard       kv.ShardID
 	Bytes, Load int64
 	At          []byte
+	// Latency is that of its calls, if it is split because they wait. Load is then its cost.
+	Latency time.Duration
 }
 
 // Split returns the map that splits the largest shard if that has at least SplitBytes, or
-// else the busiest if that has at least SplitLoad. The Growth is nil if there is none, or
-// if the cluster is changing: there is one split at a time, and none while replicas move or a
-// node is leaving. A shard waits while one of its nodes is down, or has a disk that is slow or
+// else the busiest if that has at least SplitLoad, or is saturated. The Growth is nil if there is
+// none, or if the cluster is changing: there is one split at a time, and none while replicas move
+// or a node is leaving. A shard waits while one of its nodes is down, or has a disk that is slow or
 // getting full.
 //
 // The parts do not need another split soon: the measured middle never leaves nearly
@@ -39,6 +42,12 @@ func (p *Planner) Split(m *Map, r *Reports) (Map, *Growth) {
 	split := next.Shard(grown.Shard).Split
 	if split.Grown = true; grown.Load > 0 {
 		p.loads.noteSplit(split.Child)
+	}
+	if grown.Latency > 0 {
+		next.System.Capacity = p.loads.capacity
+		if len(m.Shards) == 1 {
+			p.saturation.planFurther(grown, r)
+		}
 	}
 	return next, grown
 }
@@ -62,8 +71,11 @@ func (p *Planner) largest(m *Map, r *Reports) (grown *Growth) {
 // of the parts. The first split also ends revisions without gaps, so it needs more: a
 // node that has no work at all for lack of a replica.
 func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
-	if p.SplitLoad == 0 {
+	switch p.SplitLoad {
+	case 0:
 		return nil
+	case BySaturation:
+		return p.mostSaturated(m, r)
 	}
 	led := map[kv.NodeID]int64{}
 	for s := range m.DataShards {

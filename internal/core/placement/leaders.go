@@ -27,7 +27,7 @@ func (p *plan) spreadLeaders() {
 		cost: map[kv.NodeID]int64{},
 	}
 	for id := range p.reports.reached {
-		l.given[id] = !p.reports.takesLeaders(id)
+		l.given[id] = !p.reports.takesLeaders(id) || id == p.planner.saturation.suspect
 	}
 	p.all(l.relieve)
 	l.followed = p.followClients(&l.led)
@@ -36,6 +36,9 @@ func (p *plan) spreadLeaders() {
 		if to != s.Nodes[0] && !l.given[to] && l.mayChange(s) {
 			l.change(s, to)
 		}
+	}
+	if len(p.moves) == 0 && p.planner.loads.capacity > 0 {
+		l.relieveBusiest()
 	}
 	if len(p.moves) == 0 && !p.reports.AreMoving(&p.Map) {
 		l.spreadByChains()

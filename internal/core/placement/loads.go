@@ -16,7 +16,10 @@ const BusyLoad = 10_000
 // loads has the load of the shards, averaged so that a short burst moves nothing.
 type loads struct {
 	busy float64
-	at   wire.Instant
+	// capacity is the cost at which a node's leaders are saturated, 0 if none has been. If it is
+	// known, it replaces busy, and the loads are costs.
+	capacity int64
+	at       wire.Instant
 	// shards has only those that have had requests.
 	shards map[kv.ShardID]*shardLoad
 	// splitOff has the shards that this planner has split off because of their load.
@@ -46,17 +49,34 @@ const (
 	negligible = 0.05
 )
 
+// learn updates the capacity. It rises with what any node carries, and falls only by half or more.
+func (l *loads) learn(m *Map, z *saturation) {
+	l.capacity = cmp.Or(l.capacity, m.System.Capacity)
+	if seen := z.capacity(m); seen > 0 && (l.capacity == 0 || seen < l.capacity/2) {
+		l.capacity = seen
+	}
+	for _, cost := range z.led {
+		if l.capacity > 0 {
+			l.capacity = max(l.capacity, cost)
+		}
+	}
+}
+
 // look adds the load in the reports to the averages.
-func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
+func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64, z *saturation) {
 	part := 0.0
 	if l.shards != nil {
 		part = min(1, float64(now-l.at)/float64(loadMemory))
 	}
-	l.busy, l.at = float64(cmp.Or(busy, BusyLoad)), now
+	l.busy, l.at = float64(cmp.Or(l.capacity, busy, BusyLoad)), now
 	shards := map[kv.ShardID]*shardLoad{}
 	for s := range m.DataShards {
 		known, traffic := l.shards[s.ID], r.traffic[s.ID]
-		if known == nil && traffic.Load() == 0 {
+		writes, all := traffic.Writes, traffic.Load()
+		if l.capacity > 0 {
+			writes, all = writes+traffic.WrittenBytes/kv.BytesPerWrite, z.cost(s.ID, r)
+		}
+		if known == nil && all == 0 {
 			continue
 		}
 		if known == nil {
@@ -65,10 +85,10 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 		if known.epoch != s.Epoch {
 			known.epoch, known.writes, known.all = s.Epoch, 0, 0
 		}
-		known.latestWrites = float64(traffic.Writes)
-		known.writes += part * (float64(traffic.Writes) - known.writes)
-		known.all += part * (float64(traffic.Load()) - known.all)
-		if float64(traffic.Load()) >= l.busy/(2*mergePart) {
+		known.latestWrites = float64(writes)
+		known.writes += part * (float64(writes) - known.writes)
+		known.all += part * (float64(all) - known.all)
+		if float64(all) >= l.busy/(2*mergePart) {
 			known.usedAt = now
 		}
 		if float64(traffic.CutWork) < negligible*l.busy || !splitLoses(traffic) {

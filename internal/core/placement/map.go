@@ -51,6 +51,9 @@ type Shard struct {
 	LastTenant kv.ShardID `json:",omitempty"`
 	// Catalog is set for the system shard: the last version that package tenancy has made.
 	Catalog uint64 `json:",omitempty"`
+	// Capacity is set for the system shard: the cost of a node's leaders at the last split for
+	// saturation. It keeps the next planner from merging the parts while they are needed.
+	Capacity int64 `json:",omitempty"`
 	// Retired is set for the system shard.
 	Retired Retired `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.

@@ -19,7 +19,8 @@ type Planner struct {
 	ReplaceAfter time.Duration
 	// Spread turns balancing on. Otherwise replicas only leave nodes that are lost or nearly full.
 	Spread bool
-	// SplitBytes is the size at which a shard is split, SplitLoad the load; 0 is never.
+	// SplitBytes is the size at which a shard is split, SplitLoad the load or BySaturation; 0 is
+	// never.
 	SplitBytes, SplitLoad int64
 
 	// absent has the time since which a node has been unreachable, as this planner has
@@ -33,6 +34,8 @@ type Planner struct {
 	clients clientNodes
 	past    pastMoves
 	sizes   pastSizes
+
+	saturation saturation
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
@@ -46,13 +49,19 @@ type Move struct {
 	ClientNode kv.NodeID
 	// Avoided is true if the leader changes because the former one avoids leading.
 	Avoided bool
+	// Saturated is true if the leader changes because the calls to the former one wait.
+	Saturated bool
 }
 
 // Look records the load, and which nodes are reachable. It must be called several times
 // within ReplaceAfter: after a longer gap a node may have been back meanwhile, so the
 // waiting starts again. It also starts again unless most nodes with replicas are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
-	p.loads.look(now, m, r, p.SplitLoad)
+	p.saturation.look(now, m, r)
+	if p.SplitLoad == BySaturation {
+		p.loads.learn(m, &p.saturation)
+	}
+	p.loads.look(now, m, r, max(p.SplitLoad, 0), &p.saturation)
 	p.past.look(now, m, r)
 	p.sizes.look(m, r)
 	p.clients = p.clients.look(now, m, r)
@@ -161,10 +170,12 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next.replaceLost()
 	next.moveMisfits()
 	next.relieve()
+	if p.SplitLoad == BySaturation {
+		next.tryOtherLeader()
+	}
 	if p.Spread {
 		next.addCopies()
-		next.spread(now)
-		next.spreadLeaders()
+		next.balance(now)
 	}
 	next.followTargets()
 	p.hand.plan(&next.Map, next.moves)
@@ -245,6 +256,20 @@ func (p *plan) addCopies() {
 			p.move(s, 0, func(kv.NodeID) bool { return true })
 		}
 	})
+}
+
+// balance moves replicas and leaders. Leaders send the copies, so where links may be saturated,
+// they are spread first.
+func (p *plan) balance(now wire.Instant) {
+	if before := len(p.moves); p.planner.loads.capacity > 0 {
+		if p.spreadLeaders(); len(p.moves) == before {
+			p.shares.sparing = true
+			p.spread(now)
+		}
+		return
+	}
+	p.spread(now)
+	p.spreadLeaders()
 }
 
 // spread moves replicas to other zones, from fuller nodes to others, and then from busier ones. It

@@ -60,7 +60,8 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		for j := range st.Shards {
 			s := &st.Shards[j]
 			r.bytes[s.ID] = max(r.bytes[s.ID], s.Bytes)
-			if sum := r.traffic[s.ID]; s.Traffic.Load() > 0 {
+			if sum := r.traffic[s.ID]; s.Traffic.Load()+s.Traffic.WrittenBytes > 0 {
+				sum.WrittenBytes += s.Traffic.WrittenBytes
 				sum.Reads, sum.Writes = sum.Reads+s.Traffic.Reads, sum.Writes+s.Traffic.Writes
 				sum.Work, sum.CutWork = sum.Work+s.Traffic.Work, sum.CutWork+s.Traffic.CutWork
 				r.traffic[s.ID] = sum

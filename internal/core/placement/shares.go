@@ -20,6 +20,9 @@ type shares struct {
 	// anyPair allows moves between two nodes on the same side of the average, and anyLoad
 	// those that make the loads less even.
 	anyPair, anyLoad bool
+	// sparing keeps a node that is only just above the average from giving a replica away, unless
+	// anyPair is set. It may have just got that one, through a saturated link.
+	sparing bool
 }
 
 // weight is a size and a load, in the same unit.
@@ -116,8 +119,12 @@ func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
 func (s *shares) evensSize(shard kv.ShardID, from, to kv.NodeID) bool {
 	more, less, count := s.nodes[from].size, s.nodes[to].size, float64(len(s.nodes))
 	size := s.shards[shard].size
+	giving := more
+	if s.sparing {
+		giving -= size / 2
+	}
 	return size > 0 && more-less-size > s.sizeMargin(shard) &&
-		(s.anyPair || more*count > s.total.size && less*count < s.total.size)
+		(s.anyPair || giving*count > s.total.size && less*count < s.total.size)
 }
 
 func (s *shares) sizeMargin(shard kv.ShardID) float64 {

@@ -31,6 +31,14 @@ func (p *Planner) Step(now wire.Instant, m *Map, r *Reports) (Step, bool) {
 	if next, ok := m.Widen(r); ok {
 		return Step{Map: next, Widens: true}, true
 	}
+	// While there are fewer shards than nodes, one round of moves can follow several splits.
+	z := &p.saturation
+	needsShards := z.splitsFurther() || len(z.shards) > 0 && len(m.Shards) < len(r.answered)
+	if needsShards && len(p.absent) == 0 {
+		if next, grown := p.Split(m, r); grown != nil || z.splitsFurther() {
+			return Step{Map: next, Grown: grown}, grown != nil
+		}
+	}
 	if next, moves := p.Next(now, m, r); len(moves) > 0 {
 		return Step{Map: next, Moves: moves}, true
 	}
@@ -41,10 +49,11 @@ func (p *Planner) Step(now wire.Instant, m *Map, r *Reports) (Step, bool) {
 	return Step{Map: next, Shrunk: shrunk}, shrunk != nil
 }
 
-// The time between two steps while replicas move, and at rest.
+// The time between two steps while replicas move, while calls wait, and at rest.
 const (
-	stepPause     = time.Second
-	stepPauseIdle = 10 * time.Second
+	stepPause          = time.Second
+	stepPauseSaturated = 3 * time.Second
+	stepPauseIdle      = 10 * time.Second
 )
 
 // ShardsPerPause scales the pauses between status rounds, whose cost grows with the shards: for
@@ -58,8 +67,10 @@ func (p *Planner) Pause(m *Map, last *Step, moving bool) time.Duration {
 		return stepPause
 	}
 	pause := stepPauseIdle
-	if moving {
+	if moving || p.saturation.splitsFurther() {
 		pause = stepPause
+	} else if len(p.saturation.shards) > 0 {
+		pause = stepPauseSaturated
 	}
 	pause *= time.Duration(1 + m.DataShardCount()/ShardsPerPause)
 	if p.ReplaceAfter > 0 { // Look needs several calls in that time

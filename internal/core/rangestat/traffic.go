@@ -16,15 +16,21 @@ type Traffic struct {
 	reads, writes int64
 	// work and cutWork are those of kv.Traffic, counted in reads.
 	work, cutWork int64
+	writtenBytes  int64
 	// sampling tells that the last window was busy. seen counts the requests of which
 	// sample has a random choice.
 	sampling bool
 	seen     uint64
-	sample   []request
+	sample   sample
 	// middle has halved the load of the last held windows.
 	middle []byte
 	held   int
+	// borders are kv.Traffic.Borders, by the last sample.
+	borders [][]byte
 }
+
+// sample is a random choice of requests.
+type sample []request
 
 // request has the first and the last key of a request, and its share of the load.
 type request struct {
@@ -41,9 +47,18 @@ const (
 	// heldLeast is for how many windows a key must halve the load. That rules out short
 	// bursts, and load that moves through the keys, as that of a log or an import does.
 	heldLeast = 5
+	// heldLeastAny is the same for AnyLoad, where the planner waits for saturation too.
+	heldLeastAny = 3
+	// bordersMax bounds the keys of a sample that are tried as its middle.
+	bordersMax = 64
+	// partsMax is the number of parts that the middle key and the further borders make.
+	partsMax = 8
 	// After a split the busier leader must have at most this part of the work.
 	remainingMost = 0.8
 )
+
+// AnyLoad makes Measure look for the middle key under any load.
+const AnyLoad = -1
 
 // Note counts a request of some operations. It calls keys only if the request is sampled, and
 // copies them. keys is nil for a part of a transaction over several shards, which any border cuts.
@@ -59,6 +74,19 @@ func (t *Traffic) Note(write bool, operations int, keys func() kv.Range) {
 		t.cutWork += int64(weight)
 		keys = func() kv.Range { return kv.Range{} }
 	}
+	t.add(weight, keys)
+}
+
+// NoteBytes counts bytes that a request writes, beside Note. keys is nil if they are not known.
+func (t *Traffic) NoteBytes(bytes int, keys func() kv.Range) {
+	t.writtenBytes += int64(bytes)
+	if weight := bytes * kv.ReadsPerWrite / kv.BytesPerWrite; weight > 0 && keys != nil {
+		t.add(weight, keys)
+	}
+}
+
+// add may add a request to the sample.
+func (t *Traffic) add(weight int, keys func() kv.Range) {
 	if !t.sampling {
 		return
 	}
@@ -90,19 +118,21 @@ func (t *Traffic) Measure(window time.Duration, busy int64, first bool) kv.Traff
 	result := kv.Traffic{
 		Reads: perSecond(t.reads), Writes: perSecond(t.writes),
 		Work:    perSecond(t.work / kv.ReadsPerWrite),
-		CutWork: perSecond(t.cutWork / kv.ReadsPerWrite),
+		CutWork: perSecond(t.cutWork / kv.ReadsPerWrite), WrittenBytes: perSecond(t.writtenBytes),
 	}
-	if busy == 0 || result.Load() < busy {
+	if busy == 0 || result.Load() < busy || t.reads+t.writes == 0 {
 		*t = Traffic{}
 		return result
 	}
-	t.reads, t.writes, t.work, t.cutWork, t.sampling = 0, 0, 0, 0, true
+	t.reads, t.writes, t.work, t.cutWork, t.writtenBytes, t.sampling = 0, 0, 0, 0, 0, true
 	if len(t.sample) >= sampleLeast {
-		t.findMiddle(first)
+		if t.findMiddle(first); first && busy == AnyLoad {
+			t.findBorders()
+		}
 		t.seen, t.sample = 0, t.sample[:0]
 	}
-	if t.held >= heldLeast {
-		result.Middle = t.middle
+	if t.held >= heldLeast || busy == AnyLoad && t.held >= heldLeastAny {
+		result.Middle, result.Borders = t.middle, t.borders
 	}
 	return result
 }
@@ -113,25 +143,58 @@ func (t *Traffic) findMiddle(first bool) {
 	if first {
 		best /= cost.Oracle
 	}
-	if t.middle != nil && t.remaining(t.middle) < best {
+	if t.middle != nil && t.sample.remaining(t.middle) < best {
 		t.held++
 		return
 	}
-	t.middle, t.held = nil, 0
-	slices.SortFunc(t.sample, func(a, b request) int {
-		return bytes.Compare(a.keys.Start, b.keys.Start)
-	})
-	for _, r := range t.sample {
-		if part := t.remaining(r.keys.Start); part < best {
-			best, t.middle, t.held = part, r.keys.Start, 1
+	if t.middle, t.held = t.sample.middle(best), 0; t.middle != nil {
+		t.held = 1
+	}
+}
+
+// findBorders halves the parts that the middle key makes, and their parts, as far as that pays.
+func (t *Traffic) findBorders() {
+	if t.borders = nil; t.middle == nil {
+		return
+	}
+	parts := t.sample.divide(t.middle)
+	for i := 0; i < len(parts) && i < partsMax-2; i++ {
+		if border := parts[i].middle(remainingMost); border != nil {
+			t.borders, parts = append(t.borders, border), append(parts, parts[i].divide(border)...)
 		}
 	}
 }
 
+// middle returns the key that leaves the busier part the least work, nil if none leaves it less
+// than best. It sorts the sample.
+func (s sample) middle(best float64) (key []byte) {
+	slices.SortFunc(s, func(a, b request) int { return bytes.Compare(a.keys.Start, b.keys.Start) })
+	for i := 0; i < len(s); i += max(len(s)/bordersMax, 1) {
+		if part := s.remaining(s[i].keys.Start); part < best {
+			best, key = part, s[i].keys.Start
+		}
+	}
+	return key
+}
+
+// divide returns the requests of the two parts of a split. Both have those that span it.
+func (s sample) divide(border []byte) []sample {
+	var below, above sample
+	for _, r := range s {
+		if bytes.Compare(r.keys.Start, border) < 0 {
+			below = append(below, r)
+		}
+		if r.keys.End == nil || bytes.Compare(r.keys.End, border) > 0 {
+			above = append(above, r)
+		}
+	}
+	return []sample{below, above}
+}
+
 // remaining returns the part of the work that the busier leader would have after a split.
-func (t *Traffic) remaining(border []byte) float64 {
+func (s sample) remaining(border []byte) float64 {
 	var below, above, spanning int
-	for _, r := range t.sample {
+	for _, r := range s {
 		switch {
 		case bytes.Compare(r.keys.Start, border) >= 0:
 			above += r.weight

@@ -124,3 +124,28 @@ func TestSplitHasToPay(t *testing.T) {
 		}
 	}
 }
+
+// The first tenth of the keys has values that cost nine times as much as their requests.
+func TestBordersDivideTheCost(t *testing.T) {
+	var traffic Traffic
+	var got kv.Traffic
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 1 + heldLeastAny {
+		for range 200 {
+			n := rng.IntN(1000)
+			keys := func() kv.Range { return kv.PointRange(numbered(n)) }
+			if traffic.Note(true, 1, keys); n < 100 {
+				traffic.NoteBytes(9*kv.BytesPerWrite, keys)
+			}
+		}
+		got = traffic.Measure(time.Second, AnyLoad, true)
+	}
+	if got.Middle == nil || string(got.Middle) > string(numbered(300)) ||
+		len(got.Borders) != partsMax-2 {
+		t.Fatalf("the middle is %s, the borders %s", got.Middle, got.Borders)
+	}
+	low, middle, high := string(got.Borders[0]), string(got.Middle), string(got.Borders[1])
+	if low >= middle || high <= middle {
+		t.Errorf("%s and %s are not the quarters around %s", low, high, middle)
+	}
+}

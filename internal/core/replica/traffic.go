@@ -38,6 +38,12 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 		write = !mvcc.ReadOnly(req.Txn)
 		operations := max(len(req.Txn.Success), len(req.Txn.Failure), len(req.Txn.Compares), 1)
 		t.requests.Note(write, operations, func() kv.Range { return hull(mvcc.Spans(req.Txn)) })
+		t.notePuts(req.Txn)
+	case req.Deposit != nil:
+		for _, v := range req.Deposit.Values {
+			t.requests.NoteBytes(len(v.Data), func() kv.Range { return kv.PointRange(v.Key) })
+		}
+		return
 	case req.Prepare != nil:
 		write = true
 		// Each transaction of a batch counts, unless they share their keys.
@@ -45,6 +51,9 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 		txns := min(max(int(req.Prepare.Batch), 1), locks)
 		for i := range txns {
 			t.requests.Note(true, (locks+i)/txns, nil)
+		}
+		for _, v := range req.Prepare.Values {
+			t.requests.NoteBytes(len(v.Data), nil)
 		}
 	case req.MultiRead != nil:
 		t.requests.Note(false, len(req.MultiRead.Reads), nil)
@@ -57,6 +66,21 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 	}
 	if t.since == 0 {
 		t.since = now
+	}
+}
+
+// notePuts counts the values that a transaction puts if it succeeds. A long one goes only to its
+// own shard, also after a split that cuts the transaction.
+func (t *traffic) notePuts(req *kv.TxnRequest) {
+	for _, op := range req.Success {
+		switch put := op.Put; {
+		case op.Txn != nil:
+			t.notePuts(op.Txn)
+		case put != nil && (len(req.Success) == 1 || len(put.Value) >= wire.LongValueBytes):
+			t.requests.NoteBytes(len(put.Value), func() kv.Range { return kv.PointRange(put.Key) })
+		case put != nil:
+			t.requests.NoteBytes(len(put.Value), nil)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package timing
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -43,6 +44,8 @@ type peer struct {
 	// roundTrips has the newest first. That one is the least since sampledAt.
 	roundTrips [samples]time.Duration
 	sampledAt  wire.Instant
+	// least is the shortest round trip of all, 0 before the first.
+	least time.Duration
 }
 
 // New returns the timers of a node that has measured nothing yet.
@@ -68,6 +71,25 @@ func (t *Timers) RoundTrip() time.Duration {
 		return 0
 	}
 	return time.Duration(t.roundTrip.Load())
+}
+
+// Distance returns a round trip that load does not lengthen: the shortest one that was ever
+// measured to a peer, for which two thirds of the peers are no farther. The link of a few may have
+// been saturated all the time.
+func (t *Timers) Distance() time.Duration {
+	if t == nil {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var all []time.Duration
+	for _, p := range t.peers {
+		all = append(all, p.least)
+	}
+	if slices.Sort(all); len(all) == 0 {
+		return 0
+	}
+	return all[len(all)*2/3]
 }
 
 // Election returns the election timeout: the setting, unless that is too short for the distance.
@@ -163,4 +185,5 @@ func (p *peer) heard(now wire.Instant, g *wire.Greeting) {
 		p.roundTrips[0], p.sampledAt = roundTripMax, now
 	}
 	p.roundTrips[0] = min(p.roundTrips[0], time.Duration(now-g.Echo))
+	p.least = min(cmp.Or(p.least, roundTripMax), p.roundTrips[0])
 }

@@ -14,9 +14,6 @@ import (
 // pass through no other shard. If the node that has the call coordinates, they are in the Prepare.
 // Otherwise it deposits them with the shards' leaders first (docs/decisions/0065).
 
-// LongValueBytes is the length from which on a value goes to its shard directly.
-const LongValueBytes = 2 << 10
-
 // ErrNoValues means that a shard's leader lacks values that were deposited.
 var ErrNoValues = errors.New("txn: the values must be deposited again")
 

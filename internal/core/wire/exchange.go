@@ -79,6 +79,9 @@ type Prepare struct {
 	Values []Value
 }
 
+// LongValueBytes is the length from which on a value goes to its shard directly.
+const LongValueBytes = 2 << 10
+
 // Value is the long value of a put in a transaction over several shards.
 type Value struct {
 	// ID names a value that is deposited. In a Prepare it then has no Data, and Read asks for that.

@@ -109,7 +109,9 @@ func (t *txnCoordinator) plan() *txn.Try {
 	return try
 }
 
-func (cs *calls) newTxnID() wire.TxnID { return wire.TxnID{Node: cs.cfg.Node, Seq: cs.rpc.NextID()} }
+func (cs *calls) newTxnID() wire.TxnID {
+	return wire.TxnID{Node: cs.cfg.Node, Seq: cs.rpc.NextID()}
+}
 
 // clearRange deletes a range that has too many keys to list them in one log entry: the
 // shards lock it and count its keys, and their leaders then delete them in parts, all at

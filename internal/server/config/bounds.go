@@ -37,8 +37,8 @@ func (r *resolver) checkPlacement() {
 	r.refuseIf(r.AutoSplitBytes < 16<<20, "--auto-split-bytes is %d, it must be at least 16MiB; "+
 		"--auto-split=false has no shard split", r.AutoSplitBytes)
 	// Fewer requests don't show where the load is.
-	r.refuseIf(r.AutoSplitLoad != 0 && r.AutoSplitLoad < 100,
-		"--auto-split-load is %d, it must be 0 or at least 100", r.AutoSplitLoad)
+	r.refuseIf(r.AutoSplitLoad > 0 && r.AutoSplitLoad < 100,
+		"--auto-split-load is %d, it must be auto, 0 or at least 100", r.AutoSplitLoad)
 	// At that rate, 8 GiB take two and a half hours.
 	r.refuseIf(r.CompareInterval < 0 || r.CompareInterval > 365*24*time.Hour,
 		"--compare-interval is %v, it must be positive, and a year at most", r.CompareInterval)

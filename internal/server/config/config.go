@@ -180,7 +180,7 @@ func Default() Config {
 		ReplaceLostAfter:      30 * time.Minute,
 		AutoSplit:             true,
 		AutoSplitBytes:        8 << 30,
-		AutoSplitLoad:         placement.BusyLoad,
+		AutoSplitLoad:         placement.BySaturation,
 		SnapshotRate:          32 << 20, // 8 GiB take less than five minutes
 		CompareInterval:       node.CompareIntervalDefault,
 		Timers: timing.Settings{

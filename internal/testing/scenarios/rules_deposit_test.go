@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/txn"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/sim"
 )
@@ -20,7 +20,7 @@ func longPairs(n int) (reqs []worker.Request) {
 	for i := range n {
 		a, b := fmt.Sprint("a", i), fmt.Sprint("b", i)
 		req := puts(a, longValue(a), b, longValue(b))
-		req.DirectBytes = txn.LongValueBytes
+		req.DirectBytes = wire.LongValueBytes
 		reqs = append(reqs, req)
 	}
 	return reqs

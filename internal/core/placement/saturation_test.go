@@ -1,0 +1,234 @@
+package placement
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// saturable is a world whose leaders serve a limited number of writes, with clients on all nodes.
+type saturable struct {
+	*world
+	// demand is the writes a second, evenly over all keys. tenants has those of each tenant.
+	demand  float64
+	tenants map[kv.ShardID]float64
+	// slow are the nodes with a tenth of the capacity. Only entries have clients, if it is set.
+	slow, entries []kv.NodeID
+	hotKey        bool
+	// changes counts the steps, stuck is the last result of Stuck.
+	changes int
+	stuck   health.Saturation
+}
+
+const nodeCapacity = 100
+
+func newSaturable(t *testing.T, nodes int, demand float64) *saturable {
+	w := &saturable{world: newWorld(t, nodes, 1), demand: demand}
+	w.planner.SplitBytes, w.planner.SplitLoad = 1<<30, BySaturation
+	return w
+}
+
+func (w *saturable) demandOf(s *Shard) float64 {
+	if s.Tenant != nil {
+		return w.tenants[s.ID]
+	}
+	return w.demand * float64(end(s.Range)-begin(s.Range)) / (1 << 16)
+}
+
+// use returns the demand on a node, as a multiple of its capacity.
+func (w *saturable) use(node kv.NodeID) (use float64) {
+	for s := range w.m.DataShards {
+		if s.Nodes[0] == node {
+			use += w.demandOf(s) / nodeCapacity
+		}
+	}
+	if slices.Contains(w.slow, node) {
+		use *= 10
+	}
+	return use
+}
+
+func keyAt(r kv.Range, eighths int) []byte {
+	at := begin(r) + (end(r)-begin(r))*eighths/8
+	return []byte{byte(at >> 8), byte(at)}
+}
+
+func (w *saturable) measure() *Reports {
+	answers := w.reports()
+	for i := range answers {
+		answers[i].Status.Calls = &kv.Calls{FastestWrite: time.Millisecond}
+	}
+	for i := range answers[0].Status.Shards[1:] {
+		st := &answers[0].Status.Shards[1+i]
+		s, use := w.m.Shard(st.ID), w.use(st.Leader)
+		served := w.demandOf(s) / max(use, 1)
+		st.Start, st.End, st.Bytes = s.Range.Start, s.Range.End, 1<<20
+		st.Traffic = kv.Traffic{Writes: int64(served), WrittenBytes: int64(served) << 13}
+		if !w.hotKey && s.Tenant == nil {
+			st.Traffic.Middle = keyAt(s.Range, 4)
+			for _, eighths := range []int{2, 6, 1, 3, 5, 7} {
+				st.Traffic.Borders = append(st.Traffic.Borders, keyAt(s.Range, eighths))
+			}
+		}
+		for j := range answers {
+			calls := kv.ShardCalls{
+				Shard: s.ID, PerSecond: served / float64(len(answers)),
+				Latency: 2 * time.Millisecond, WaitsFor: kv.ResourceNetwork,
+			}
+			if use > 1 || slices.Contains(w.slow, answers[j].Node) {
+				calls.Latency = time.Second
+			}
+			if w.entries == nil || slices.Contains(w.entries, answers[j].Node) {
+				answers[j].Status.Calls.Shards = append(answers[j].Status.Calls.Shards, calls)
+			}
+		}
+	}
+	return NewReports(answers)
+}
+
+// run carries out the planner's steps for a time, and returns their number.
+func (w *saturable) run(d time.Duration) int {
+	before := w.changes
+	for until := w.now + wire.Instant(d); w.now < until; w.now += wire.Instant(3 * time.Second) {
+		r := w.measure()
+		w.planner.Look(w.now, &w.m, r)
+		w.stuck = w.planner.Stuck(&w.m, r)
+		w.planner.Step(w.now, &w.m, r) // its change fails, and is planned again
+		step, due := w.planner.Step(w.now, &w.m, r)
+		if !due {
+			continue
+		}
+		if w.m, w.changes = step.Map, w.changes+1; step.Grown != nil {
+			w.m = w.m.FinishSplit(step.Grown.Shard, 1)
+		} else if step.Shrunk != nil {
+			merged := w.m.FinishMerge(step.Shrunk.Shard)
+			w.m = merged.CloseMerge(step.Shrunk.Shard)
+		}
+	}
+	return w.changes - before
+}
+
+func (w *saturable) mustHave(shards int, obstacle health.Obstacle) {
+	w.t.Helper()
+	if len(w.m.Shards) != shards || w.stuck.Obstacle != obstacle {
+		w.t.Errorf("%d shards and %+v, want %d and %q", len(w.m.Shards), w.stuck, shards, obstacle)
+	}
+}
+
+// Three nodes keep their shard. With six more it is spread, and stays so under another planner.
+func TestSaturatedShardSpreads(t *testing.T) {
+	w := newSaturable(t, 3, 700)
+	w.run(10 * time.Minute)
+	w.mustHave(1, health.NoRoom)
+	for range 6 {
+		w.join("")
+	}
+	w.run(3 * time.Minute)
+	w.mustHave(8, "")
+	if _, leaders := w.shares(); slices.Max(leaders) != 1 {
+		t.Errorf("the nodes lead %v", leaders)
+	}
+	w.run(10 * time.Minute)
+	w.planner = Planner{Spread: true, SplitBytes: 1 << 30, SplitLoad: BySaturation}
+	if changes := w.run(3 * time.Hour); changes > 0 {
+		t.Errorf("%d changes under the same load", changes)
+	}
+	w.demand = 0
+	w.run(time.Hour)
+	w.mustHave(1, "")
+}
+
+// A load that no number of shards can serve makes few of them, and is reported.
+func TestSplitsEndWhenNoNodeHasRoom(t *testing.T) {
+	for nodes := 4; nodes <= 20; nodes++ {
+		w := newSaturable(t, nodes, 100_000)
+		w.run(time.Hour)
+		if changes := w.run(time.Hour); changes > 0 || len(w.m.Shards) < nodes-1 ||
+			len(w.m.Shards) > 2*nodes || w.stuck.Obstacle != health.NoRoom {
+			t.Errorf("%d nodes: %d shards, %d late changes, %+v", nodes, len(w.m.Shards), changes,
+				w.stuck)
+		}
+	}
+}
+
+func TestNoSplitThatWouldNotHelp(t *testing.T) {
+	for name, c := range map[string]struct {
+		change     func(w *saturable)
+		obstacle   health.Obstacle
+		changesMax int
+	}{
+		"a light load":    {func(w *saturable) { w.demand = 90 }, "", 0},
+		"a hot key":       {func(w *saturable) { w.hotKey = true }, health.NoMiddle, 1},
+		"a given load":    {func(w *saturable) { w.planner.SplitLoad = 1000 }, health.SplitsOff, 0},
+		"never by load":   {func(w *saturable) { w.planner.SplitLoad = 0 }, health.SplitsOff, 0},
+		"a slow leader":   {func(w *saturable) { w.demand, w.slow = 90, []kv.NodeID{1} }, "", 1},
+		"a slow follower": {func(w *saturable) { w.demand, w.slow = 90, []kv.NodeID{2} }, "", 0},
+		"all clients on a slow node": {func(w *saturable) {
+			w.demand, w.slow, w.entries = 90, []kv.NodeID{5}, []kv.NodeID{5}
+		}, "", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newSaturable(t, 5, 300)
+			c.change(w)
+			if changes := w.run(3 * time.Hour); changes > c.changesMax {
+				t.Errorf("%d changes", changes)
+			}
+			w.mustHave(1, c.obstacle)
+		})
+	}
+}
+
+func TestBurstSplitsNothing(t *testing.T) {
+	w := newSaturable(t, 5, 0)
+	for range 20 {
+		w.demand = 1000
+		w.run(20 * time.Second)
+		w.demand = 10
+		w.run(20 * time.Second)
+	}
+	if w.changes > 0 {
+		t.Errorf("%d changes", w.changes)
+	}
+}
+
+// Two of ten tenants are busy, with few requests, and have the same leader.
+func TestSaturatedTenantsGetTheirOwnLeaders(t *testing.T) {
+	w := newSaturable(t, 5, 0)
+	w.tenants = map[kv.ShardID]float64{}
+	for i := range kv.ShardID(10) {
+		w.m.Tenants = append(w.m.Tenants, Shard{
+			ID: kv.FirstTenant + i, Epoch: 1, Nodes: []kv.NodeID{1, 2, 3}, Tenant: &Tenant{},
+		})
+	}
+	w.m.System.LastTenant = w.m.Tenants[9].ID
+	w.run(time.Hour)
+	for _, s := range w.m.Tenants {
+		if s.Nodes[0] == w.m.Tenants[0].Nodes[0] && len(w.tenants) < 2 {
+			w.tenants[s.ID] = 80
+		}
+	}
+	w.run(5 * time.Minute)
+	for _, n := range w.m.Nodes {
+		if len(w.tenants) != 2 || w.use(n.ID) > 1 {
+			t.Errorf("of %v, node %v has %.1f times its capacity", w.tenants, n.ID, w.use(n.ID))
+		}
+	}
+	w.tenants[kv.FirstTenant] = 300
+	w.run(time.Hour)
+	w.mustHave(1, health.IsTenant)
+}
+
+func TestFurtherSplitsAreAtTheBorders(t *testing.T) {
+	w := newSaturable(t, 4, 300)
+	w.run(2 * time.Minute)
+	for i, s := range w.m.Shards[1:] {
+		if len(w.m.Shards) != 4 || !bytes.Equal(s.Range.Start, keyAt(kv.Range{}, 2*i+2)) {
+			t.Errorf("shard %d of %d begins at %x", i+1, len(w.m.Shards), s.Range.Start)
+		}
+	}
+}
