@@ -3,11 +3,16 @@ package cluster
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // Network gives each member a network namespace, and a link whose rate is limited each way. So each
@@ -35,6 +40,21 @@ func CheckNetworkTools() error {
 		}
 	}
 	return nil
+}
+
+// Isolate returns in a process with namespaces of its own, as a Network needs. The first process
+// waits for that one, and exits with its code. There is no other network in there.
+func Isolate() error {
+	if err := CheckNetworkTools(); err != nil {
+		return err
+	}
+	switch inside, code, err := netlab.Isolated(); {
+	case err != nil:
+		return err
+	case !inside:
+		os.Exit(code)
+	}
+	return unix.Mount("tmpfs", "/run", "tmpfs", 0, "")
 }
 
 // NewNetwork returns a network whose links carry so many Mbit/s.

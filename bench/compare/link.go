@@ -7,11 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/report"
-	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // isolate returns in a process with namespaces of its own, if the options need a cluster.Network.
@@ -27,16 +24,7 @@ func (o *options) isolate() error {
 			return err
 		}
 	}
-	if err := cluster.CheckNetworkTools(); err != nil {
-		return err
-	}
-	switch inside, code, err := netlab.Isolated(); {
-	case err != nil:
-		return err
-	case !inside:
-		os.Exit(code)
-	}
-	return unix.Mount("tmpfs", "/run", "tmpfs", 0, "")
+	return cluster.Isolate()
 }
 
 // apart returns what is to lie between the nodes of a new cluster.
