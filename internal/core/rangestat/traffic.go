@@ -36,6 +36,8 @@ type sample []request
 type request struct {
 	keys   kv.Range
 	weight int
+	// isBytes means that the weight is that of its values, which cost the same with the oracle.
+	isBytes bool
 }
 
 const (
@@ -74,19 +76,19 @@ func (t *Traffic) Note(write bool, operations int, keys func() kv.Range) {
 		t.cutWork += int64(weight)
 		keys = func() kv.Range { return kv.Range{} }
 	}
-	t.add(weight, keys)
+	t.add(request{weight: weight}, keys)
 }
 
 // NoteBytes counts bytes that a request writes, beside Note. keys is nil if they are not known.
 func (t *Traffic) NoteBytes(bytes int, keys func() kv.Range) {
 	t.writtenBytes += int64(bytes)
 	if weight := bytes * kv.ReadsPerWrite / kv.BytesPerWrite; weight > 0 && keys != nil {
-		t.add(weight, keys)
+		t.add(request{weight: weight, isBytes: true}, keys)
 	}
 }
 
 // add may add a request to the sample.
-func (t *Traffic) add(weight int, keys func() kv.Range) {
+func (t *Traffic) add(r request, keys func() kv.Range) {
 	if !t.sampling {
 		return
 	}
@@ -97,8 +99,9 @@ func (t *Traffic) add(weight int, keys func() kv.Range) {
 	} else if at = int(scramble(t.seen) % t.seen); at >= sampleMax {
 		return
 	}
-	r := keys()
-	t.sample[at] = request{kv.Range{Start: cut(r.Start), End: cut(r.End)}, weight}
+	whole := keys()
+	r.keys = kv.Range{Start: cut(whole.Start), End: cut(whole.End)}
+	t.sample[at] = r
 }
 
 func cut(key []byte) []byte { return bytes.Clone(key[:min(len(key), sampledKeyMax)]) }
@@ -141,7 +144,7 @@ func (t *Traffic) Measure(window time.Duration, busy int64, first bool) kv.Traff
 func (t *Traffic) findMiddle(first bool) {
 	best := remainingMost
 	if first {
-		best /= cost.Oracle
+		best /= 1 + (cost.Oracle-1)*t.sample.partOfRequests()
 	}
 	if t.middle != nil && t.sample.remaining(t.middle) < best {
 		t.held++
@@ -163,6 +166,17 @@ func (t *Traffic) findBorders() {
 			t.borders, parts = append(t.borders, border), append(parts, parts[i].divide(border)...)
 		}
 	}
+}
+
+// partOfRequests returns the part of the work that is not for bytes.
+func (s sample) partOfRequests() float64 {
+	var all, requests int
+	for _, r := range s {
+		if all += r.weight; !r.isBytes {
+			requests += r.weight
+		}
+	}
+	return float64(requests) / float64(all)
 }
 
 // middle returns the key that leaves the busier part the least work, nil if none leaves it less

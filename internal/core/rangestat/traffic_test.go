@@ -149,3 +149,22 @@ func TestBordersDivideTheCost(t *testing.T) {
 		t.Errorf("%s and %s are not the quarters around %s", low, high, middle)
 	}
 }
+
+// Any border cuts these transactions, but their values go to one part each.
+func TestLongValuesOfTransactionsKeepTheirMiddle(t *testing.T) {
+	var traffic Traffic
+	rng := rand.New(rand.NewPCG(1, 2))
+	for window := range 100 {
+		for range 200 {
+			traffic.Note(true, 5, func() kv.Range { return kv.Range{} })
+			for range 5 {
+				key := numbered(rng.IntN(1000))
+				traffic.NoteBytes(8<<10, func() kv.Range { return kv.PointRange(key) })
+			}
+		}
+		got := traffic.Measure(time.Second, AnyLoad, true)
+		if window >= heldLeastAny && got.Middle == nil {
+			t.Fatalf("window %d has no middle", window)
+		}
+	}
+}
