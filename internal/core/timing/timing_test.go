@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const ms = time.Millisecond
@@ -58,5 +59,24 @@ func TestElectionFollowsTheDistance(t *testing.T) {
 	greet(3, 3*time.Second, 5*time.Second)
 	if here.Heard(now+2*peerLifetime, 3, &wire.Greeting{}); here.Election() != ElectionDefault {
 		t.Errorf("a silent peer still counts: %v", here.Election())
+	}
+}
+
+func TestDistanceIgnoresQueues(t *testing.T) {
+	here, now := New(Settings{}), wire.Instant(time.Minute)
+	distance := func(roundTrips ...time.Duration) time.Duration {
+		now += wire.Instant(time.Second)
+		for i, roundTrip := range roundTrips {
+			here.Heard(now, kv.NodeID(i+2), &wire.Greeting{Stamp: now, Echo: now - wire.Instant(roundTrip)})
+		}
+		return here.Distance()
+	}
+	if got := distance(10*ms, 20*ms, 30*ms, 500*ms); got != 30*ms {
+		t.Errorf("with one saturated link the distance is %v", got)
+	}
+	for range 2 * samples {
+		if got := distance(200*ms, 200*ms, 200*ms, 500*ms); got != 30*ms {
+			t.Fatalf("under load the distance is %v", got)
+		}
 	}
 }
