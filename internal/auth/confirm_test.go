@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // cutOffWithLease gives alice a tenant on one node, and a lease. Then it cuts node 1 off from all
@@ -90,7 +91,7 @@ func TestRestartedNodeCountsByItsNotedVersion(t *testing.T) {
 	}
 }
 
-// The tenant's only node restarts, and reaches nobody.
+// The tenant's only node restarts without the system shard.
 func TestRestartedNodeRenewsByItsNote(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
 		h.cutOffWithLease(1)
@@ -98,6 +99,7 @@ func TestRestartedNodeRenewsByItsNote(t *testing.T) {
 		h.is(err, nil)
 		k := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler), auth.Policy{})
 		defer k.Close()
+		<-time.After(auth.ViewTTL)
 		restarted := auth.NewGuard(h.host, k)
 		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
 		defer cancel()
@@ -106,6 +108,48 @@ func TestRestartedNodeRenewsByItsNote(t *testing.T) {
 		_, err = kv.Put(ctx, restarted, kv.PutRequest{Key: []byte("k")})
 		h.is(err, kv.ErrNoLeader)
 	})
+}
+
+// lonelyHost has no replica of the system shard, and reaches no peer.
+type lonelyHost struct{ forgetfulHost }
+
+func (h lonelyHost) AskAll(ctx context.Context, topic string, query []byte) []meter.Answer {
+	return h.forgetfulHost.AskAll(ctx, topic, query)[:1]
+}
+
+// A password may have changed while the node was down.
+func TestNoteAloneLetsNobodyIn(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.cutOffWithLease(3)
+		k := auth.NewKeeper(lonelyHost{forgetfulHost{h.mortal}}, slog.New(slog.DiscardHandler),
+			auth.Policy{})
+		defer k.Close()
+		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
+		defer cancel()
+		_, err := auth.NewGuard(h.host, k).Range(ctx,
+			kv.RangeRequest{Range: kv.PointRange([]byte("k")), Serializable: true})
+		if err == nil {
+			t.Error("a node has served a read by users that no other has confirmed")
+		}
+	})
+}
+
+// The note is damaged, or a restore has made none.
+func TestNoteIsWrittenAgain(t *testing.T) {
+	for _, isMissing := range []bool{false, true} {
+		inHosting(t, func(h *hostCluster) {
+			<-time.After(time.Second)
+			whole := h.host.NotedUsers()
+			h.is(h.host.NoteUsers(kv.Record{Version: whole.Version}), nil)
+			h.is(h.host.NoteAuth(!isMissing), nil)
+			k := auth.NewKeeper(h.mortal, slog.New(slog.DiscardHandler), auth.Policy{})
+			defer k.Close()
+			<-time.After(time.Second)
+			if got := h.host.NotedUsers(); !h.host.HadAuth() || !bytes.Equal(got.Data, whole.Data) {
+				t.Errorf("noted are %v and %+v", h.host.HadAuth(), got)
+			}
+		})
+	}
 }
 
 // A recovery has taken the system shard back, so its record may be older than a note, or differ.

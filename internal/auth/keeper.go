@@ -52,6 +52,11 @@ type Keeper struct {
 	// noted is the version that the node has recorded, or 0. noting is held while it writes one.
 	noted  atomic.Uint64
 	noting sync.Mutex
+	// notedData is the record in the note, nil if that is damaged. noting guards it.
+	notedData []byte
+	// startNote is the note at the start. It may lack a revocation, so it is no view by itself.
+	startNote kv.Record
+	startedAt time.Time
 	// fetches counts the fetches started.
 	fetches atomic.Uint64
 	// firstFetchDone is closed after the first fetch, successful or not.
@@ -84,6 +89,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
 		retrying: make(chan struct{}, 1), installing: make(chan struct{}, 1),
 		renewals: renewals{due: expiries{}}, comparedAt: map[kv.NodeID]time.Time{},
+		startedAt: time.Now(),
 	}
 	if r, ok := records.LocalRecord(kv.RecordTokens); ok {
 		k.renewals.install(r)
@@ -113,10 +119,12 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 
 func (k *Keeper) startHosting(ctx context.Context) {
 	k.host.TrustUsersFor(0)
-	noted := k.host.NotedUsers()
-	k.noted.Store(noted.Version)
-	if err := k.installCopy(noted); err != nil {
-		k.log.Warn("users and roles that this node has recorded not read", "err", err)
+	k.startNote = k.host.NotedUsers()
+	k.noted.Store(k.startNote.Version)
+	k.notedData = k.startNote.Data
+	if v := k.known.Load(); v != nil {
+		k.noteAuth(v) // a restore or an earlier release has noted nothing
+		k.installNote()
 	}
 	k.host.Answer(viewTopic, k.answerView)
 	k.host.Answer(enabledTopic, k.answerEnabled)

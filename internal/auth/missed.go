@@ -1,10 +1,13 @@
 package auth
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
 )
@@ -32,10 +35,14 @@ func (k *Keeper) askPeers(ctx context.Context) {
 		return
 	}
 	began, query := time.Now(), binary.AppendUvarint(nil, k.knownVersion())
-	for _, a := range k.host.AskAll(ctx, enabledTopic, query) {
+	for i, a := range k.host.AskAll(ctx, enabledTopic, query) {
 		noted, n := binary.Uvarint(a.Data)
 		if n <= 0 {
 			continue
+		}
+		if counts := i > 0 || k.isOnlyNodeOfTenant(a.Node); counts && noted != 0 &&
+			noted <= k.startNote.Version {
+			k.installNote()
 		}
 		version, size := binary.Uvarint(a.Data[n:])
 		theirs := kv.Record{Version: version, Data: a.Data[n+max(size, 0):]}
@@ -49,6 +56,14 @@ func (k *Keeper) askPeers(ctx context.Context) {
 	}
 }
 
+// isOnlyNodeOfTenant reports whether a node is a tenant's majority by itself, so that no revocation
+// in there succeeds without it.
+func (k *Keeper) isOnlyNodeOfTenant(node kv.NodeID) bool {
+	return slices.ContainsFunc(k.shardMap().Tenants, func(s placement.Shard) bool {
+		return slices.Equal(s.Nodes, []kv.NodeID{node})
+	})
+}
+
 // knownVersion returns that of the view, 0 without one.
 func (k *Keeper) knownVersion() uint64 {
 	if v := k.known.Load(); v != nil {
@@ -57,10 +72,17 @@ func (k *Keeper) knownVersion() uint64 {
 	return 0
 }
 
+// installNote installs the tables of the start's note, unless this node has known newer ones.
+func (k *Keeper) installNote() {
+	if err := k.installCopy(k.startNote); err != nil {
+		k.log.Warn("users and roles that this node has recorded not read", "err", err)
+	}
+}
+
 // installCopy installs the tables of a peer or of the node's note, unless this node has known newer
 // ones. The record may be empty.
 func (k *Keeper) installCopy(r kv.Record) error {
-	if len(r.Data) == 0 {
+	if len(r.Data) == 0 || r.Version <= k.knownVersion() {
 		return nil
 	}
 	next, err := k.newView(r)
@@ -122,7 +144,8 @@ func (k *Keeper) noteUsers() {
 	}
 	defer k.noting.Unlock()
 	v, noted := k.known.Load(), k.noted.Load()
-	if v == nil || v.version == noted || v.version < noted && v.confirmed.IsZero() {
+	if v == nil || v.version == noted && bytes.Equal(v.data, k.notedData) ||
+		v.version < noted && v.confirmed.IsZero() {
 		return
 	}
 	if err := k.host.NoteUsers(kv.Record{Version: v.version, Data: v.data}); err != nil {
@@ -130,6 +153,7 @@ func (k *Keeper) noteUsers() {
 		return
 	}
 	k.noted.Store(v.version)
+	k.notedData = v.data
 }
 
 // lacksEnable reports whether a view from the node's replica would let everybody in, although the

@@ -35,8 +35,9 @@ func (k *Keeper) signIn(ctx context.Context, name, password string) (string, err
 // signInWait returns how long to wait for the newest users: for an election, but not again and
 // again during an outage.
 func (k *Keeper) signInWait() time.Duration {
-	if v := k.known.Load(); k.canSign(v) && !v.confirmed.IsZero() {
-		return max(k.policy.Timers.Beyond(pollTimeout), newestTimeout-time.Since(v.confirmed))
+	if v := k.known.Load(); k.canSign(v) {
+		outage := time.Since(later(v.confirmed, k.startedAt))
+		return max(k.policy.Timers.Beyond(pollTimeout), newestTimeout-outage)
 	}
 	return newestTimeout
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,6 +71,9 @@ type clientServer struct {
 // readyWaitMax is how long clients of etcd's API wait for a starting node. Then they
 // get an error that says what the node waits for.
 const readyWaitMax = 30 * time.Second
+
+// tenantWait is how long a tenant with a leader waits for the node's other shards.
+const tenantWait = 2 * time.Second
 
 // newClientServer serves clients of a backend on o.Listeners, which stop closes.
 // It sends the first fatal error to failed, which needs room for it.
@@ -190,11 +194,17 @@ func (s *clientServer) serve(failed chan<- error) {
 
 // awaitReady returns when the backend is ready, or when ctx ends.
 // Until then clients of etcd's API get no answer at all, as from etcd: they
-// wait for a connection, but don't retry after an error.
+// wait for a connection, but don't retry after an error. It also returns once a tenant has had a
+// leader for tenantWait: its clients have leases to renew.
 func (s *clientServer) awaitReady(ctx context.Context) {
-	for ctx.Err() == nil {
+	isLedTenant := func(st kv.ShardStatus) bool { return st.ID.IsTenant() && st.Leader != 0 }
+	for unledAt := time.Now(); ctx.Err() == nil; {
 		asked := time.Now()
-		if status, err := s.backend.Status(ctx); err == nil && status.Ready {
+		status, err := s.backend.Status(ctx)
+		if err != nil || !slices.ContainsFunc(status.Shards, isLedTenant) {
+			unledAt = asked
+		}
+		if err == nil && status.Ready || asked.Sub(unledAt) >= tenantWait {
 			return
 		}
 		select {

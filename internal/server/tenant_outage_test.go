@@ -13,7 +13,8 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-// etcd's client gives up a lease whose renewals get no answer for its time to live.
+// etcd's client gives up a lease whose renewals get no answer for its time to live. The tenant's
+// node restarts during the outage.
 func TestTenantRenewsWithoutTheSystemShard(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	t.Parallel()
@@ -36,12 +37,15 @@ func TestTenantRenewsWithoutTheSystemShard(t *testing.T) {
 		Endpoints: []string{second.config.Client}, Username: "shop", Password: "shop",
 	}))
 	defer client.Close()
-	const ttl = 5
+	const ttl = 15
 	lease := must(client.Grant(t.Context(), ttl))
-	ctx, cancel := context.WithTimeout(t.Context(), 2*auth.ViewTTL+2*ttl*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*auth.ViewTTL+ttl*time.Second*3/2)
 	defer cancel()
 	renewals := must(client.KeepAlive(ctx, lease.ID))
 	first.stop()
+	<-time.After(auth.ViewTTL)
+	second.stop()
+	second.spawn()
 	for range renewals {
 	}
 	if ctx.Err() == nil {
