@@ -121,6 +121,13 @@ func (m *Members) SetUnfit(nodes []kv.NodeID) { m.unfit = nodes }
 
 func (m *Members) isFit(rep placement.Replica) bool { return !slices.Contains(m.unfit, rep.Node) }
 
+// retryElections is the pause after a transfer that has failed, in election timeouts. On a
+// saturated link the successor may not catch up in time. Writes wait during each try, so the pause
+// doubles.
+const retryElections = 10
+
+func (m *Members) mayRetry() bool { return m.ticks >= m.retryTick }
+
 // reliefsMax bounds the transfers that an unfit leader tries in a term. Writes wait during each.
 const reliefsMax = 3
 

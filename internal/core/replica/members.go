@@ -48,6 +48,8 @@ type Members struct {
 type leadingTerm struct {
 	// ticks counts the ticks of this term, transfers the transfers started in it.
 	ticks, transfers int
+	// retryTick is the first tick at which a transfer to the preferred node may follow the last one.
+	retryTick int
 	// leavingTicks counts the ticks at which it could have handed over to leave the shard.
 	leavingTicks int
 	// proposedEpoch is the member epoch after the last change that was proposed.
@@ -164,7 +166,7 @@ func (m *Members) isSettled() bool {
 		return false
 	}
 	to, ok := d.On(d.Preferred)
-	if ok && to.ID != m.id && m.isFit(to) && m.transfers == 0 && m.responsive(m.now, to.ID) {
+	if ok && to.ID != m.id && m.isFit(to) && m.mayRetry() && m.responsive(m.now, to.ID) {
 		return false
 	}
 	if _, ok := m.relief(m.now); ok {
@@ -243,9 +245,9 @@ func (m *Members) match(id kv.ReplicaID) uint64 {
 	return match
 }
 
-// transferToPreferred transfers the leadership to the preferred node, at most once a
-// term. It waits a while after an election, and until that node is steady, unless other shards
-// wait for their turns. A leader that is unfit transfers it to any node that is fit.
+// transferToPreferred transfers the leadership to the preferred node. It waits a while after an
+// election, and until that node is steady, unless other shards wait for their turns. A leader that
+// is unfit transfers it to any node that is fit.
 func (m *Members) transferToPreferred(now wire.Instant) {
 	if to, ok := m.relief(now); ok {
 		m.transferIfReady(now, to)
@@ -253,7 +255,7 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 	}
 	desc := &m.state.desc
 	early := m.isNewLeader() || !m.steadiness.isSteady(now)
-	if desc.Preferred == m.cfg.Node || m.transfers > 0 || early && !m.role.crowded {
+	if desc.Preferred == m.cfg.Node || !m.mayRetry() || early && !m.role.crowded {
 		m.wantsTransfer = m.wantsTransfer && desc.Preferred != m.cfg.Node // it is fit again
 		return
 	}
@@ -290,7 +292,7 @@ func (m *Members) TransferToPreferred() {
 	to, ok := m.state.desc.On(m.state.desc.Preferred)
 	if other, relieves := m.relief(m.now); relieves && m.requested.to == 0 {
 		m.transfer(other)
-	} else if ok && to.ID != m.id && (m.transfers == 0 || m.requested.to == to.Node) {
+	} else if ok && to.ID != m.id && (m.mayRetry() || m.requested.to == to.Node) {
 		m.transfer(to)
 	}
 }
@@ -301,6 +303,7 @@ func (m *Members) TransferInProgress() bool { return m.raft.BasicStatus().LeadTr
 // transfer starts a leadership transfer. It gives up the lease for the rest of the term
 // first, because the other replica may be elected at once.
 func (m *Members) transfer(to placement.Replica) {
+	m.retryTick = m.ticks + retryElections*m.electionTicks()<<min(m.transfers, doublingsMax)
 	m.transfers++
 	m.leaderLease.disabled = true
 	m.log.Info("offers leadership", "to", to.Node, "term", m.role.term)

@@ -288,3 +288,23 @@ func TestHandoverSparesFarFollower(t *testing.T) {
 		})
 	}
 }
+
+// The first offer of the leadership is late, as on a saturated link.
+func TestFailedTransferIsTriedAgain(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		next, lost := st.others(l), false
+		st.Drop = func(m *sim.Message) bool {
+			raft := m.RaftOf(1)
+			isOffer := raft != nil && raft.Msg.GetType() == raftpb.MsgTimeoutNow
+			lost = lost || isOffer
+			return isOffer
+		}
+		st.assign(next[0], l, next[1])
+		st.Until("an offer", 10*time.Second, func() bool { return lost })
+		st.mustKeepLeading(l, time.Second)
+		st.Drop = nil
+		st.mustKeepLeading(l, 3*time.Second)
+		st.awaitNextLeader(l, next[0])
+	})
+}
