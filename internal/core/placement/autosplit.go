@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -22,8 +23,8 @@ type Growth struct {
 // Split returns the map that splits the largest shard if that has at least SplitBytes, or
 // else the busiest if that has at least SplitLoad, or is saturated. The Growth is nil if there is
 // none, or if the cluster is changing: there is one split at a time, and none while replicas move
-// or a node is leaving. A shard waits while one of its nodes is down, or has a disk that is slow or
-// getting full.
+// or a node is leaving. A shard waits while one of its nodes is down, has a disk that is getting
+// full, or is the only one with a slow disk.
 //
 // The parts do not need another split soon: the measured middle never leaves nearly
 // everything in one part.
@@ -119,13 +120,25 @@ func (r *Reports) isWell(s *Shard) bool {
 	})
 }
 
+// isDiskBound reports whether a shard is settled, and most of its nodes have slow disks. Then its
+// load is the likely cause, not a defect.
+func (r *Reports) isDiskBound(s *Shard) bool {
+	slow := 0
+	for _, id := range s.Nodes {
+		if r.found.Has(id, health.DiskSlow) {
+			slow++
+		}
+	}
+	return r.isSettled(s) && 2*slow > len(s.Nodes)
+}
+
 // canSplit reports whether a shard still has its measured range, and can be split at a
 // key.
 func (r *Reports) canSplit(s *Shard, at []byte) bool {
 	st := r.leaders[s.ID]
 	return bytes.Equal(s.Range.Start, st.Start) && bytes.Equal(s.Range.End, st.End) &&
 		len(at) > 0 && !bytes.Equal(s.Range.Start, at) && s.Range.Contains(at) &&
-		r.isWell(s) && r.hasSpaceForSplit(s)
+		(r.isWell(s) || r.isDiskBound(s)) && r.hasSpaceForSplit(s)
 }
 
 // hasSpaceForSplit reports whether all nodes of a shard have room for a split: it

@@ -57,6 +57,8 @@ const (
 	// leaders for suspectPause.
 	leadersMemory = wire.Instant(10 * time.Minute)
 	suspectPause  = wire.Instant(time.Hour)
+	// handoverMax is how long a split waits for another leader.
+	handoverMax = wire.Instant(5 * time.Minute)
 	// stuckAfter is for how long the cluster has not changed when a saturated shard is reported.
 	stuckAfter = wire.Instant(time.Minute)
 	// A node has room if it leads at most one part in roomPart of a saturated leader's cost.
@@ -139,11 +141,11 @@ func (z *saturation) middleOf(s *Shard) []byte {
 func (z *saturation) hasRoomElsewhere(s *Shard, m *Map, r *Reports) bool {
 	members, helps := 0, false
 	for _, n := range m.Nodes {
-		if n.State != NodeMember || !r.takesLeaders(n.ID) || n.ID == z.suspect {
+		if n.State != NodeMember || n.ID == z.suspect || !r.takesLeaders(n.ID) && z.led[n.ID] == 0 {
 			continue
 		}
 		members++
-		helps = helps || z.led[n.ID] <= z.led[z.shards[s.ID].leader]/roomPart &&
+		helps = helps || z.led[n.ID] <= z.led[z.shards[s.ID].leader]/roomPart && r.takesLeaders(n.ID) &&
 			!r.shortOfCPU(n.ID) && (m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
 	}
 	return helps && float64(z.cost(s.ID, r)*int64(members)) >= sharePart*float64(z.total)
@@ -152,33 +154,41 @@ func (z *saturation) hasRoomElsewhere(s *Shard, m *Map, r *Reports) bool {
 // mayBeSlow reports whether a saturated shard should get another leader before it is split. While
 // only one leader is known to be saturated, that node may be slower than the others.
 func (z *saturation) mayBeSlow(s *Shard, r *Reports) bool {
-	known := z.shards[s.ID]
-	if s.Nodes[0] != known.leader { // it is handing over, or an operator has chosen it
-		return len(z.leaders) == 1 && z.at-known.since < steadyAfter+stuckAfter
+	known, patience := z.shards[s.ID], handoverMax
+	if s.Nodes[0] != known.leader && z.suspect != known.leader { // an operator may have chosen it
+		patience = steadyAfter + stuckAfter
 	}
-	return len(z.leaders) == 1 && z.nextLeader(s, r) > 0
+	waits := s.Nodes[0] == known.leader || z.at-known.since < patience
+	return len(z.leaders) == 1 && waits && z.nextLeader(s, r) != 0
 }
 
-// nextLeader returns the index of a node that could lead a shard instead of the first, or -1.
-func (z *saturation) nextLeader(s *Shard, r *Reports) int {
-	return slices.IndexFunc(s.Nodes, func(id kv.NodeID) bool {
-		return id != s.Nodes[0] && id != z.suspect && r.takesLeaders(id)
-	})
+// nextLeader returns the node that could lead a saturated shard instead, or 0. It is the one that
+// lags least, since it must catch up through the leader's link.
+func (z *saturation) nextLeader(s *Shard, r *Reports) (next kv.NodeID) {
+	var least uint64
+	for _, rep := range r.leaders[s.ID].Replicas {
+		if rep.Node != z.shards[s.ID].leader && rep.Node != z.suspect && r.takesLeaders(rep.Node) &&
+			slices.Contains(s.Nodes, rep.Node) && (next == 0 || rep.Lag < least) {
+			next, least = rep.Node, rep.Lag
+		}
+	}
+	return next
 }
 
-// tryOtherLeader hands a saturated shard to another leader, if it would be split otherwise.
+// tryOtherLeader hands a saturated shard to another leader, if it would be split otherwise. It
+// chooses anew if that one does not take over.
 func (p *plan) tryOtherLeader() {
 	z := &p.planner.saturation
 	for i := range p.Shards {
 		s := &p.Shards[i]
 		if !z.isSteady(s) || p.moved[s.ID] || !p.reports.isSettled(s) || p.awaitsMerge(s) ||
-			!z.hasRoomElsewhere(s, &p.Map, p.reports) {
+			!z.hasRoomElsewhere(s, &p.Map, p.reports) || !z.mayBeSlow(s, p.reports) {
 			continue
 		}
-		if leader := s.Nodes[0]; leader == z.shards[s.ID].leader && z.mayBeSlow(s, p.reports) {
-			at := z.nextLeader(s, p.reports)
+		leader, at := z.shards[s.ID].leader, slices.Index(s.Nodes, z.nextLeader(s, p.reports))
+		if at > 0 && (s.Nodes[0] == leader || z.suspect == leader && z.at-z.changedAt > steadyAfter) {
 			s.Nodes = slices.Clone(s.Nodes)
-			s.Nodes[0], s.Nodes[at] = s.Nodes[at], leader
+			s.Nodes[0], s.Nodes[at] = s.Nodes[at], s.Nodes[0]
 			z.suspect, z.suspectedAt = leader, z.at
 			p.moved[s.ID], p.moves = true, append(p.moves, Move{Shard: s.ID, Saturated: true})
 			return

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -20,6 +21,8 @@ type saturable struct {
 	// slow are the nodes with a tenth of the capacity. Only entries have clients, if it is set.
 	slow, entries []kv.NodeID
 	hotKey        bool
+	// change, if set, changes the answers.
+	change func(answers []kv.StatusAnswer)
 	// changes counts the steps, stuck is the last result of Stuck.
 	changes int
 	stuck   health.Saturation
@@ -43,7 +46,7 @@ func (w *saturable) demandOf(s *Shard) float64 {
 // use returns the demand on a node, as a multiple of its capacity.
 func (w *saturable) use(node kv.NodeID) (use float64) {
 	for s := range w.m.DataShards {
-		if s.Nodes[0] == node {
+		if cmp.Or(w.chosen, s.Nodes[0]) == node {
 			use += w.demandOf(s) / nodeCapacity
 		}
 	}
@@ -87,6 +90,9 @@ func (w *saturable) measure() *Reports {
 				answers[j].Status.Calls.Shards = append(answers[j].Status.Calls.Shards, calls)
 			}
 		}
+	}
+	if w.change != nil {
+		w.change(answers)
 	}
 	return NewReports(answers)
 }
@@ -180,6 +186,46 @@ func TestNoSplitThatWouldNotHelp(t *testing.T) {
 			}
 			w.mustHave(1, c.obstacle)
 		})
+	}
+}
+
+// The slow leader's link starves first one follower, then the other. Neither takes over.
+func TestSlowLeaderHandsOverToTheFollowerThatKeepsUp(t *testing.T) {
+	w := newSaturable(t, 5, 90)
+	w.slow, w.chosen = []kv.NodeID{1}, 1
+	for _, nodes := range [][2]kv.NodeID{{2, 3}, {3, 2}} {
+		w.change = func(answers []kv.StatusAnswer) {
+			for i, rep := range answers[0].Status.Shards[1].Replicas {
+				if rep.Node == nodes[0] {
+					answers[0].Status.Shards[1].Replicas[i].Lag = 1000
+				}
+			}
+		}
+		if w.run(time.Minute); len(w.m.Shards) != 1 || w.m.Shards[0].Nodes[0] != nodes[1] {
+			t.Fatalf("node %v lags, and the shards are %+v", nodes[0], w.m.Shards)
+		}
+	}
+}
+
+// Under this load the disks of the first three nodes are slow.
+func TestShardThatSaturatesItsDisksSpreads(t *testing.T) {
+	w := newSaturable(t, 6, 300)
+	w.chosen = 2 // the first node was the first to be slow
+	w.change = func(answers []kv.StatusAnswer) {
+		for i := range answers[:3] {
+			a := &answers[i]
+			a.Status.Storage.Slow, a.Status.Findings = true, []kv.Finding{
+				{Kind: health.DiskSlow, Node: a.Node, Severity: kv.SeverityDegraded},
+			}
+		}
+	}
+	if w.run(time.Minute); len(w.m.Shards) == 1 {
+		t.Error("the shard waits for another leader")
+	}
+	w.chosen = 0
+	w.run(10 * time.Minute)
+	if copies, _ := w.shares(); slices.Max(copies)-slices.Min(copies) > 1 || len(w.m.Shards) < 6 {
+		t.Errorf("the nodes have %v replicas", copies)
 	}
 }
 

@@ -31,7 +31,7 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 	write := false
 	switch {
 	case req.Range != nil:
-		t.requests.Note(false, 1, func() kv.Range { return req.Range.Range })
+		t.requests.Note(false, 1, func() kv.Range { return keysRead(&req.Range.RangeRequest) })
 	case !leader:
 		return
 	case req.Txn != nil:
@@ -67,6 +67,15 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 	if t.since == 0 {
 		t.since = now
 	}
+}
+
+// keysRead returns the keys whose shards a range needs. A page without a count mostly ends in the
+// shard of its first key.
+func keysRead(req *kv.RangeRequest) kv.Range {
+	if req.Limit > 0 && !req.WantCount && !req.CountOnly && !req.Reverse && req.Select == nil {
+		return kv.PointRange(req.Start)
+	}
+	return req.Range
 }
 
 // notePuts counts the values that a transaction puts if it succeeds. A long one goes only to its

@@ -58,3 +58,19 @@ func TestTrafficCountsOperations(t *testing.T) {
 		t.Errorf("%+v, want 4 writes and the work 8, of which 6 are cut", got)
 	}
 }
+
+func TestPagesWithoutACountCanBeDivided(t *testing.T) {
+	for _, counts := range []bool{false, true} {
+		r, got := &Replica{group: &group{}}, kv.Traffic{}
+		for window := range wire.Instant(10) {
+			for i := range 200 {
+				page := kv.RangeRequest{Range: kv.Range{Start: []byte{byte(i)}}, Limit: 5, WantCount: counts}
+				r.traffic.note(1, 2, true, &wire.Request{Range: &wire.RangeAt{RangeRequest: page}})
+			}
+			got = r.MeasureTraffic((window+1)*wire.Instant(time.Second), 1)
+		}
+		if (got.Middle == nil) != counts {
+			t.Errorf("with counts %v the middle is %q", counts, got.Middle)
+		}
+	}
+}
