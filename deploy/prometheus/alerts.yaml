@@ -118,12 +118,12 @@ groups:
       - alert: MiruvorOverloaded
         expr: |
           sum by (job, instance) (rate(miruvor_admission_refused_requests_total[5m])) > 1
-            or max by (job, node) (miruvor_findings{kind="shard_saturated"}) > 0
+            or max by (job, node) (miruvor_findings{kind=~"shard_saturated|link_saturated"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ if $labels.node }}Node {{ $labels.node }} leads a saturated shard{{ else -}}
+            {{ if $labels.node }}Node {{ $labels.node }} is saturated{{ else -}}
             {{ $labels.instance }} refuses requests, because there are too many{{ end }}
           runbook_url: docs/reference/alerts.md#miruvoroverloaded
 

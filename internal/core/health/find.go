@@ -22,6 +22,7 @@ var rules = []struct {
 	{findSlowDisks, []kv.FindingKind{DiskSlow}},
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
 	{findSlowLinks, []kv.FindingKind{LinkSlow}},
+	{findSaturatedLinks, []kv.FindingKind{LinkSaturated}},
 	{findLagging, []kv.FindingKind{ReplicaLags}},
 	{findSaturated, []kv.FindingKind{ShardSaturated}},
 	{findUnsoundData, []kv.FindingKind{

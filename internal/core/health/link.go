@@ -12,6 +12,8 @@ const (
 	LinkBroken   kv.FindingKind = "link_broken"
 	LinkUnstable kv.FindingKind = "link_unstable"
 	LinkSlow     kv.FindingKind = "link_slow"
+	// LinkSaturated also shows what no call measures: answers that wait for the node's own link.
+	LinkSaturated kv.FindingKind = "link_saturated"
 )
 
 // linkFaults describes the faults of links. Each may cause those before it.
@@ -135,6 +137,27 @@ func findSlowLinks(c *Cluster) (found Findings) {
 				Cause: "the network link of " + r.Name + " has become slow: its latency has " +
 					"more than doubled",
 				Remedy: "Look for a saturated link, or a changed route.",
+			})
+		}
+	}
+	return found
+}
+
+// findSaturatedLinks names a node whose packets have long waited on the way to each of its peers.
+func findSaturatedLinks(c *Cluster) (found Findings) {
+	for r := range c.reporting {
+		queued := 0
+		for _, l := range r.Facts.Links {
+			if l.Queued {
+				queued++
+			}
+		}
+		if queued >= max(len(r.Facts.Hears), 2) && !c.isStarved(r) {
+			found = append(found, kv.Finding{
+				Kind: LinkSaturated, Node: r.Node, Severity: kv.SeverityWarning,
+				Cause: "the network of " + r.Name + " is saturated: for a minute, its packets to " +
+					"all other nodes have waited in queues",
+				Remedy: "Spread its clients over more nodes, add nodes, or use faster links.",
 			})
 		}
 	}

@@ -25,6 +25,8 @@ const (
 	// that is the usual time.
 	slowerBy    = 150 * time.Millisecond
 	usualRounds = 600
+	// A link is saturated once its packets have waited for queuedRounds.
+	queuedRounds = 60
 )
 
 // Link is what is wrong between a node and one of its peers.
@@ -34,6 +36,8 @@ type Link struct {
 	Fault kv.FindingKind `json:"fault,omitzero"`
 	// Slow counts the last round trips that were all slow.
 	Slow int `json:"slow,omitzero"`
+	// Queued is true if its packets have waited for queuedRounds.
+	Queued bool `json:"queued,omitzero"`
 	// Restarts is true if the peer keeps restarting.
 	Restarts bool `json:"restarts,omitzero"`
 }
@@ -46,8 +50,8 @@ type linkMeter struct {
 	// last is the input of the last round.
 	last Member
 	// These count rounds: since the last answer, those of them with a connection, since the last
-	// connection, with the same one, with answers, and with a detour.
-	unheard, ignored, unconnected, lasted, steady, relayed int
+	// connection, with the same one, with answers, with a detour, and with a queue.
+	unheard, ignored, unconnected, lasted, steady, relayed, queued int
 	// outages has 1 for each round in which one began. works is false until its end.
 	outages    window[int64]
 	works      bool
@@ -69,6 +73,7 @@ func streak(count *int, holds bool) {
 func (m *linkMeter) round(to Member) (long bool) {
 	streak(&m.steady, m.works && m.unheard <= 1)
 	streak(&m.relayed, to.Relayed)
+	streak(&m.queued, to.Queued)
 	streak(&m.unconnected, !to.Connected)
 	if to.Connected || to.Stalls > 0 {
 		m.ignored++

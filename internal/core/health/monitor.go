@@ -123,7 +123,10 @@ func (m *Monitor) addLink(now wire.Instant, to kv.NodeID, l *linkMeter) {
 	if l.steady >= steadyRounds {
 		m.facts.Hears = append(m.facts.Hears, to)
 	}
-	link := Link{To: to, Fault: l.fault(), Slow: l.slow, Restarts: l.restarts.goesOn(now)}
+	link := Link{
+		To: to, Fault: l.fault(), Slow: l.slow, Queued: l.queued >= queuedRounds,
+		Restarts: l.restarts.goesOn(now),
+	}
 	if link != (Link{To: to}) {
 		m.facts.Links = append(m.facts.Links, link)
 	}

@@ -239,8 +239,8 @@ func (t *View) diagnoseNodes() {
 		case StateUnreachable:
 			t.report("%s can't be asked from here, but other nodes are connected to it%s",
 				n.Name, reason)
-			t.advise("If it hangs, look at its log and restart it. If its version is older, " +
-				"upgrade it.")
+			t.advise("It may only be busy, so ask again. If it hangs, look at its log and " +
+				"restart it. If its version is older, upgrade it.")
 		case StateDown:
 			t.diagnoseDown(&n, reason)
 		case StateNotStarted:
