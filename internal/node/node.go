@@ -175,6 +175,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Origin:   n.dir.Desc.Origin(),
 		Founding: func() string { return n.membership.state().Founding.Encode() },
 		Self:     n.self,
+		Zone:     n.cfg.Zone,
 		Listen:   n.cfg.Listen,
 		Listener: n.cfg.Listener,
 		Dial:     n.cfg.hooks.dial,

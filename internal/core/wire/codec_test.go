@@ -58,7 +58,7 @@ func TestHelloRoundTrips(t *testing.T) {
 		Cluster: 1, To: 2, Purpose: ForSnapshot, Formats: Formats{Min: 3, Max: 4}, Origin: "o",
 		Node: Node{ID: 5, Incarnation: 1 << 63, Name: "n", Peer: "p:1", Client: "c:2"},
 
-		Recovered: "r", Unnamed: true, HeartbeatsApart: true,
+		Recovered: "r", Unnamed: true, HeartbeatsApart: true, Expands: true, Zone: "z",
 	}
 	got, err := DecodeHello(AppendHello(nil, &in))
 	if err != nil || got != in {

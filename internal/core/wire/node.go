@@ -29,6 +29,8 @@ const (
 	helloUnnamed   = 10<<2 | kindUint
 	helloApart     = 11<<2 | kindUint
 	helloFounding  = 12<<2 | kindBytes
+	helloExpands   = 13<<2 | kindUint
+	helloZone      = 14<<2 | kindBytes
 )
 
 // Purpose is the purpose of a connection.
@@ -48,7 +50,7 @@ const (
 	ForJoin Purpose = 4
 	// ForCluster: the dialer only asks which cluster the receiver belongs to.
 	ForCluster Purpose = 5
-	// ForHeartbeats: like ForMessages, for heartbeats and their answers alone.
+	// ForHeartbeats: like ForMessages, for heartbeats and other urgent messages.
 	ForHeartbeats Purpose = 6
 	// ForTakeover: the dialer takes over etcd's data, and asks one question about the receiver's.
 	ForTakeover Purpose = 7
@@ -86,6 +88,9 @@ type Hello struct {
 	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet, or
 	// runs a release before 0.3.0.
 	Founding string
+	// Expands, in a reply, means that the sender accepts compressed data. Zone is then its zone.
+	Expands bool
+	Zone    string
 }
 
 func appendNode(buf []byte, n *Node) []byte {
@@ -138,6 +143,8 @@ func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendBool(buf, helloUnnamed, h.Unnamed)
 	buf = appendBool(buf, helloApart, h.HeartbeatsApart)
 	buf = appendString(buf, helloFounding, h.Founding)
+	buf = appendBool(buf, helloExpands, h.Expands)
+	buf = appendString(buf, helloZone, h.Zone)
 	return appendEnd(buf)
 }
 
@@ -172,6 +179,10 @@ func DecodeHello(data []byte) (Hello, error) {
 			out.HeartbeatsApart = r.bool()
 		case helloFounding:
 			out.Founding = r.string()
+		case helloExpands:
+			out.Expands = r.bool()
+		case helloZone:
+			out.Zone = r.string()
 		default:
 			r.skip(tag)
 		}

@@ -9,18 +9,22 @@ import (
 
 // The payload of a frameMessages is a count u32, then that many times a length u32 and
 // a wire.Message. Because of the lengths, a malformed message does not prevent the
-// others from being read.
+// others from being read. Each is compressed alone, so its length says nothing about the data of
+// another tenant.
 const (
 	batchCountBytes  = 4
 	messageSizeBytes = 4
+	// isCompressed is a bit of the length.
+	isCompressed = 1 << 31
 )
 
 var errBatch = errors.New("batch of messages is malformed")
 
 // batch builds frames of messages. It reuses one buffer.
 type batch struct {
-	limits Limits
-	buf    []byte
+	limits     Limits
+	compressor *compressor
+	buf        []byte
 }
 
 // fill builds a frame from as many leading messages as fit. taken is 0 if the first one
@@ -30,7 +34,7 @@ func (b *batch) fill(msgs []wire.Message) (frame []byte, taken int) {
 		b.buf = nil // don't keep the memory of one huge message
 	}
 	buf := append(beginFrame(b.buf), make([]byte, batchCountBytes)...)
-	for taken < len(msgs) && len(buf) < b.limits.BatchBytes {
+	for saved := 0; taken < len(msgs) && len(buf)+saved < b.limits.BatchBytes; taken++ {
 		start := len(buf)
 		buf = append(buf, make([]byte, messageSizeBytes)...)
 		buf = wire.AppendMessage(buf, &msgs[taken])
@@ -38,9 +42,11 @@ func (b *batch) fill(msgs []wire.Message) (frame []byte, taken int) {
 			buf = buf[:start]
 			break
 		}
-		size := len(buf) - start - messageSizeBytes
-		binary.LittleEndian.PutUint32(buf[start:], uint32(size))
-		taken++
+		from, flag := start+messageSizeBytes, uint32(0)
+		if shrunk, ok := b.compressor.shrink(buf, from); ok {
+			buf, saved, flag = shrunk, saved+len(buf)-len(shrunk), isCompressed
+		}
+		binary.LittleEndian.PutUint32(buf[start:], uint32(len(buf)-from)|flag)
 	}
 	binary.LittleEndian.PutUint32(buf[frameHeaderBytes:], uint32(taken))
 	b.buf = buf
@@ -59,25 +65,38 @@ func readBatch(payload []byte) (msgs []wire.Message, malformed int, err error) {
 		return nil, 0, errBatch
 	}
 	msgs = make([]wire.Message, 0, count)
+	expandable := expandedMax
 	for range count {
-		if len(payload) < messageSizeBytes {
+		var encoded []byte
+		if encoded, payload, err = cutMessage(payload, &expandable); err != nil {
 			return nil, 0, errBatch
 		}
-		size := binary.LittleEndian.Uint32(payload)
-		payload = payload[messageSizeBytes:]
-		if uint64(size) > uint64(len(payload)) {
-			return nil, 0, errBatch
-		}
-		m, rest, err := wire.DecodeMessage(payload[:size:size])
-		if err != nil || len(rest) > 0 {
+		if m, rest, err := wire.DecodeMessage(encoded); err != nil || len(rest) > 0 {
 			malformed++
 		} else {
 			msgs = append(msgs, m)
 		}
-		payload = payload[size:]
 	}
 	if len(payload) > 0 {
 		return nil, 0, errBatch
 	}
 	return msgs, malformed, nil
+}
+
+// cutMessage returns the first message of a batch. One that is compressed counts against
+// expandable.
+func cutMessage(payload []byte, expandable *int) (encoded, rest []byte, err error) {
+	if len(payload) < messageSizeBytes {
+		return nil, nil, errBatch
+	}
+	length, payload := binary.LittleEndian.Uint32(payload), payload[messageSizeBytes:]
+	size := int(length &^ isCompressed)
+	if size > len(payload) {
+		return nil, nil, errBatch
+	}
+	if encoded = payload[:size:size]; length&isCompressed != 0 {
+		encoded, err = expand(encoded, *expandable)
+		*expandable -= len(encoded)
+	}
+	return encoded, payload[size:], err
 }

@@ -14,8 +14,8 @@ import (
 
 const (
 	readBufferBytes = 64 << 10
-	// writeStepBytes is the number of bytes that the peer has to read within
-	// Timing.Dead.
+	// writeStepBytes is the number of bytes that the peer has to read within Timing.Dead, unless
+	// it reports progress.
 	writeStepBytes = 128 << 10
 )
 
@@ -46,6 +46,9 @@ type conn struct {
 	detour *detour
 	// heartbeatsApart is true if the peer accepts a separate heartbeat connection.
 	heartbeatsApart bool
+	// peerExpands is true if the peer accepts compressed data.
+	peerExpands bool
+	peerZone    string
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
 	madeAt  time.Time
@@ -151,10 +154,8 @@ func (c *conn) writeLocked(frame []byte) error {
 	for rest := frame; len(rest) > 0; {
 		now := time.Now()
 		c.stepAt.Store(int64(now.Sub(c.madeAt)))
-		if !c.noWriteDeadline {
-			if err := c.raw.SetWriteDeadline(now.Add(c.timing.Dead)); err != nil {
-				return c.failBecause(err)
-			}
+		if err := c.renewWriteDeadline(now); err != nil {
+			return c.failBecause(err)
 		}
 		n, err := c.raw.Write(rest[:min(len(rest), writeStepBytes)])
 		if err != nil {
@@ -165,6 +166,13 @@ func (c *conn) writeLocked(frame []byte) error {
 	c.counters.framesSent.Add(1)
 	c.counters.bytesSent.Add(uint64(len(frame)))
 	return nil
+}
+
+func (c *conn) renewWriteDeadline(now time.Time) error {
+	if c.noWriteDeadline {
+		return nil
+	}
+	return c.raw.SetWriteDeadline(now.Add(c.timing.Dead))
 }
 
 // read returns the next frame, skipping keepalives. The caller owns the payload. After an
@@ -188,7 +196,7 @@ func (c *conn) read() (frameKind, []byte, error) {
 			return kind, payload, nil
 		}
 		if string(payload) == receivingPayload {
-			c.receivingAt.Store(int64(time.Since(c.madeAt)))
+			c.noteProgress()
 		}
 	}
 }

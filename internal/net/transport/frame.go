@@ -35,10 +35,11 @@ const (
 	frameSnapshotAbort  frameKind = 9 // why the sender gives up, as text
 	// frameSnapshotResult is the receiver's answer: empty if it has the snapshot, or an
 	// error as text.
-	frameSnapshotResult frameKind = 10
-	frameJoined         frameKind = 11 // see join.go
-	frameReport         frameKind = 12 // see AskForReport
-	frameTakeover       frameKind = 13 // see AskAboutTakeover
+	frameSnapshotResult  frameKind = 10
+	frameJoined          frameKind = 11 // see join.go
+	frameReport          frameKind = 12 // see AskForReport
+	frameTakeover        frameKind = 13 // see AskAboutTakeover
+	frameCompressedChunk frameKind = 14 // a frameSnapshotChunk that is compressed
 )
 
 // errFrame is returned for invalid frames.

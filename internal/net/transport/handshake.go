@@ -106,7 +106,7 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 		c.refuse(err)
 		return err
 	}
-	c.heartbeatsApart = answer.HeartbeatsApart
+	c.heartbeatsApart, c.peerExpands, c.peerZone = answer.HeartbeatsApart, answer.Expands, answer.Zone
 	return nil
 }
 
@@ -146,6 +146,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	}
 	answer := wire.Hello{To: hello.Node.ID, Purpose: hello.Purpose, Onward: hello.Onward}
 	answer.Recovered, answer.HeartbeatsApart = t.opts.Handler.Recovered(answer.To), true
+	answer.Expands, answer.Zone = true, t.opts.Zone
 	if err := c.write(t.helloFrame(answer)); err != nil {
 		return hello, err
 	}

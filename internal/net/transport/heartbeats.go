@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// queues has the messages that wait for a peer. Heartbeats and their answers have a queue and a
-// connection of their own: on a slow link, one large append can take longer than an election
+// queues has the messages that wait for a peer. Heartbeats and other urgent messages have a queue
+// and a connection of their own: on a slow link, one large append can take longer than an election
 // timeout. Their queue is closed while there is no such connection.
 type queues struct {
 	queue, heartbeats *queue
@@ -27,7 +27,7 @@ func newQueues(l Limits) queues {
 func (p *peer) put(msgs []wire.Message) (added int) {
 	for added < len(msgs) {
 		run, apart := leadingRun(msgs[added:]), 0
-		if isHeartbeat(&run[0]) {
+		if isUrgent(&run[0]) {
 			apart = p.putHeartbeats(run)
 		}
 		if apart < len(run) {
@@ -56,24 +56,36 @@ func (p *peer) putHeartbeats(heartbeats []wire.Message) (added int) {
 	return added
 }
 
-// leadingRun returns the longest prefix of msgs that is all heartbeats or has none.
+// leadingRun returns the longest prefix of msgs that is all urgent, or has none that is.
 func leadingRun(msgs []wire.Message) []wire.Message {
-	first := isHeartbeat(&msgs[0])
-	end := slices.IndexFunc(msgs, func(m wire.Message) bool { return isHeartbeat(&m) != first })
+	first := isUrgent(&msgs[0])
+	end := slices.IndexFunc(msgs, func(m wire.Message) bool { return isUrgent(&m) != first })
 	if end < 0 {
 		return msgs
 	}
 	return msgs[:end]
 }
 
-// isHeartbeat reports whether a message is a heartbeat or the answer to one.
-func isHeartbeat(m *wire.Message) bool {
-	if m.Raft == nil {
-		return m.Heartbeats != nil
+// isUrgent reports whether a message is short, and its timeout too. On a saturated link, followers
+// would otherwise send their reads to the leader, and the planner would miss the nodes' status.
+func isUrgent(m *wire.Message) bool {
+	switch {
+	case m.Raft != nil:
+		return slices.Contains(urgentKinds, m.Raft.Msg.GetType())
+	case m.Request != nil:
+		return m.Request.Status != nil && m.Request.Status.Topic == ""
+	case m.Response != nil:
+		st := m.Response.Status
+		return st != nil && st.Topic == "" && len(st.Data) <= urgentBytesMax
 	}
-	kind := m.Raft.Msg.GetType()
-	return kind == raftpb.MsgHeartbeat || kind == raftpb.MsgHeartbeatResp
+	return m.Heartbeats != nil
 }
+
+var urgentKinds = []raftpb.MessageType{
+	raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp,
+}
+
+const urgentBytesMax = 16 << 10
 
 // sendHeartbeats dials the heartbeat connection on first use and maintains it until ctx ends.
 func (p *peer) sendHeartbeats(ctx context.Context, address string) {

@@ -24,7 +24,7 @@ func heartbeat() wire.Message {
 func heartbeatCounter(heard *atomic.Int32) *recorder {
 	return &recorder{receive: func(_ kv.NodeID, msgs []wire.Message) {
 		for i := range msgs {
-			if isHeartbeat(&msgs[i]) {
+			if isUrgent(&msgs[i]) {
 				heard.Add(1)
 			}
 		}
@@ -104,6 +104,26 @@ func TestHeartbeatsPassLargeMessage(t *testing.T) {
 		synctest.Wait()
 		p.mustBeat(t, 100)
 	})
+}
+
+func TestReadIndexAndStatusPassLargeMessage(t *testing.T) {
+	index := heartbeat()
+	index.Raft.Msg.Type = raftpb.MsgReadIndexResp.Enum()
+	status := wire.Message{Response: &wire.Response{ID: 1}}
+	status.Response.Status = &wire.StatusResponse{Data: []byte("{}")}
+	for _, m := range []wire.Message{index, status} {
+		withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+			p.mustBeat(t, 1)
+			p.first.Send(2, request(3, 2<<20))
+			synctest.Wait()
+			before := p.first.peer(2).counters.messagesSent.Load()
+			p.first.Send(2, m)
+			time.Sleep(10 * time.Millisecond)
+			if p.first.peer(2).counters.messagesSent.Load() == before {
+				t.Errorf("%+v waits", m)
+			}
+		})
+	}
 }
 
 // drip writes what is buffered.

@@ -25,6 +25,8 @@ type Options struct {
 	Founding func() string
 	// Self describes this node in the handshake. Its ID must not be 0.
 	Self wire.Node
+	// Zone is this node's zone, or "".
+	Zone string
 	// Peers are the nodes to connect to, with their ID and Peer address. Self may be
 	// among them and is ignored.
 	Peers []wire.Node

@@ -44,6 +44,14 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// noteProgress takes the peer's report, and gives a write in progress more time. Its share of a
+// saturated link may be small, and a new connection would send the same bytes again.
+func (c *conn) noteProgress() {
+	now := time.Now()
+	c.receivingAt.Store(int64(now.Sub(c.madeAt)))
+	_ = c.renewWriteDeadline(now) // it fails if the connection has
+}
+
 // isAdvancing reports whether a frame is in flight, and either end has seen it make progress
 // within Timing.Idle.
 func (c *conn) isAdvancing() bool {

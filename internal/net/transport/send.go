@@ -98,7 +98,7 @@ func (p *peer) sendOn(c *conn, directReady <-chan struct{}) error {
 
 // sendQueued is the loop of sendOn, for the messages of a queue.
 func (p *peer) sendQueued(c *conn, q *queue, directReady <-chan struct{}) error {
-	out := batch{limits: p.t.opts.Limits}
+	out := batch{limits: p.t.opts.Limits, compressor: p.t.newCompressor(c)}
 	var msgs []wire.Message
 	for {
 		select {

@@ -88,6 +88,8 @@ func (s *snapshotReceiver) next() ([]byte, error) {
 		return nil, err
 	case kind == frameSnapshotChunk:
 		return payload, nil
+	case kind == frameCompressedChunk:
+		return expand(payload, expandedMax)
 	case kind == frameSnapshotAbort:
 		return nil, fmt.Errorf("the sender stopped: %s",
 			payload[:min(len(payload), refusalBytesMax)])

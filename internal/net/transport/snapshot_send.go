@@ -48,7 +48,9 @@ func (t *Transport) sendSnapshot(
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.close()
-	s := &snapshotSender{conn: c, limits: t.opts.Limits, result: make(chan error, 1)}
+	s := &snapshotSender{
+		conn: c, limits: t.opts.Limits, compressor: t.newCompressor(c), result: make(chan error, 1),
+	}
 	running.Go(c.keepAlive)
 	running.Go(func() { s.result <- c.readResult() })
 	err = s.send(header, pairs)
@@ -58,12 +60,11 @@ func (t *Transport) sendSnapshot(
 
 // snapshotSender writes one snapshot.
 type snapshotSender struct {
-	conn   *conn
-	limits Limits
-	tally  tally
-	chunk  []byte
-	// sentBytes counts the bytes of all frames.
-	sentBytes int64
+	conn       *conn
+	limits     Limits
+	compressor *compressor
+	tally      tally
+	chunk      []byte
 	// result gets the receiver's answer, or the error of the connection.
 	result chan error
 }
@@ -88,7 +89,7 @@ func (s *snapshotSender) send(header wire.SnapshotHeader, pairs iter.Seq2[Pair, 
 		_ = s.write(newFrame(frameSnapshotAbort, text[:min(len(text), refusalBytesMax)]))
 		return err
 	}
-	install := time.Duration(s.sentBytes/installBytesMin) * time.Second
+	install := time.Duration(s.tally.bytes/installBytesMin) * time.Second
 	defer s.failAfter(s.conn.timing.SnapshotStall + install)()
 	return <-s.result
 }
@@ -102,7 +103,6 @@ var errStalled = errors.New("the receiver makes no progress; its disk may hang")
 // frames are not read while the receiver installs the snapshot.
 func (s *snapshotSender) write(frame []byte) error {
 	defer s.failAfter(s.conn.timing.SnapshotStall)()
-	s.sentBytes += int64(len(frame))
 	return s.conn.write(frame)
 }
 
@@ -150,7 +150,11 @@ func (s *snapshotSender) flush() error {
 		return errResult
 	}
 	if len(s.chunk) > frameHeaderBytes {
-		if err := s.write(sealFrame(s.chunk, frameSnapshotChunk)); err != nil {
+		frame, kind := s.chunk, frameSnapshotChunk
+		if shrunk, ok := s.compressor.shrink(frame, frameHeaderBytes); ok {
+			frame, kind = shrunk, frameCompressedChunk
+		}
+		if err := s.write(sealFrame(frame, kind)); err != nil {
 			return err
 		}
 	}
