@@ -121,9 +121,35 @@ func (m *Members) SetUnfit(nodes []kv.NodeID) { m.unfit = nodes }
 
 func (m *Members) isFit(rep placement.Replica) bool { return !slices.Contains(m.unfit, rep.Node) }
 
-// retryElections is the pause after a transfer that has failed, in election timeouts. On a
-// saturated link the successor may not catch up in time. Writes wait during each try, so the pause
-// doubles.
+// lastTransfer is a transfer to a replica, which had the log up to match. It may be prolonged left
+// times.
+type lastTransfer struct {
+	to    kv.ReplicaID
+	match uint64
+	left  int
+}
+
+const prolongsMax = 4
+
+// prolongTransfer goes on with a transfer that Raft has given up, while the log is still on its way
+// to the successor. On a saturated link that takes longer than an election timeout.
+func (m *Members) prolongTransfer(now wire.Instant) {
+	o := &m.lastTransfer
+	if o.left == 0 || m.cfg.Shard.IsSystem() || m.TransferInProgress() {
+		return
+	}
+	match, last := m.match(o.to), m.lastIndex()
+	isOnItsWay := match > o.match || m.raft.BasicStatus().GetCommit() < last
+	if match >= last || !isOnItsWay || !m.responsive(now, o.to) {
+		o.left = 0
+		return
+	}
+	o.match, o.left = match, o.left-1
+	m.raft.TransferLeader(uint64(o.to))
+}
+
+// retryElections is the pause after a transfer that has failed, in election timeouts. Writes wait
+// during each try, so the pause doubles.
 const retryElections = 10
 
 func (m *Members) mayRetry() bool { return m.ticks >= m.retryTick }

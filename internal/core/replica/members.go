@@ -49,7 +49,8 @@ type leadingTerm struct {
 	// ticks counts the ticks of this term, transfers the transfers started in it.
 	ticks, transfers int
 	// retryTick is the first tick at which a transfer to the preferred node may follow the last one.
-	retryTick int
+	retryTick    int
+	lastTransfer lastTransfer
 	// leavingTicks counts the ticks at which it could have handed over to leave the shard.
 	leavingTicks int
 	// proposedEpoch is the member epoch after the last change that was proposed.
@@ -93,6 +94,7 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 	}
 	if m.role.serving {
 		m.settleChange()
+		m.prolongTransfer(now)
 	}
 	if !m.role.serving || !m.ChangeSaved() || m.tickRequest(now) {
 		return
@@ -307,6 +309,7 @@ func (m *Members) transfer(to placement.Replica) {
 	m.transfers++
 	m.leaderLease.disabled = true
 	m.log.Info("offers leadership", "to", to.Node, "term", m.role.term)
+	m.lastTransfer = lastTransfer{to: to.ID, match: m.match(to.ID), left: prolongsMax}
 	m.raft.TransferLeader(uint64(to.ID))
 }
 

@@ -308,3 +308,27 @@ func TestFailedTransferIsTriedAgain(t *testing.T) {
 		st.awaitNextLeader(l, next[0])
 	})
 }
+
+// Entries take two seconds to reach the followers, and heartbeats pass them.
+func TestTransferWaitsForTheLog(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		next := st.others(l)
+		st.assign(next[0], l, next[1])
+		st.Until("the preferred leader", 5*time.Second, func() bool {
+			return l.Replica(1).Descriptor().Preferred == next[0].ID
+		})
+		st.Hold = func(m *sim.Message) bool {
+			raft := m.RaftOf(1)
+			return raft != nil && raft.Msg.GetType() == raftpb.MsgApp
+		}
+		put := l.ask(puts("k", "v"))
+		st.Until("a transfer", 10*time.Second, l.Replica(1).Members().TransferInProgress)
+		st.mustKeepLeading(l, 2*time.Second)
+		st.Hold = nil
+		if st.Wait(10 * tick); st.leaderOf(1) != next[0] {
+			st.Failf("%v has not taken over", next[0].ID)
+		}
+		st.await(put)
+	})
+}
