@@ -197,8 +197,12 @@ type plan struct {
 	// incoming has the incomingCost of the replicas that each node is getting, up to limit.
 	incoming map[kv.NodeID]int64
 	limit    int64
-	moves    []Move
-	moved    map[kv.ShardID]bool
+	// sending has the leaders that send a copy. While calls wait, moves are paced: such a leader
+	// begins no other, so that the first ends sooner, and writes keep more of its link.
+	sending map[kv.NodeID]bool
+	paced   bool
+	moves   []Move
+	moved   map[kv.ShardID]bool
 }
 
 // count computes the shares of the nodes, and the nodes that can take more.
@@ -206,11 +210,13 @@ func (p *plan) count() {
 	p.shares = copyShares(&p.Map, p.reports, p.planner.loads.writes)
 	p.moved, p.transit = map[kv.ShardID]bool{}, newTransit(&p.Map, p.reports)
 	p.incoming, p.limit = map[kv.NodeID]int64{}, p.reports.incomingLimit()
+	p.sending = map[kv.NodeID]bool{}
 	p.all(func(s *Shard) {
 		st := p.reports.leaders[s.ID]
 		for _, id := range s.Nodes {
 			if st != nil && !votesOn(st, id) {
 				p.incoming[id] += incomingCost(s, p.reports.sizeOf(s), p.shares.hasLoad(s.ID))
+				p.sending[st.Leader] = p.sending[st.Leader] || p.reports.reached[id]
 			}
 		}
 	})
@@ -263,7 +269,7 @@ func (p *plan) addCopies() {
 func (p *plan) balance(now wire.Instant) {
 	if before := len(p.moves); p.planner.loads.capacity > 0 {
 		if p.spreadLeaders(); len(p.moves) == before {
-			p.shares.sparing = true
+			p.shares.sparing, p.paced = true, len(p.planner.saturation.shards) > 0
 			p.spread(now)
 		}
 		return
@@ -363,7 +369,8 @@ func (p *plan) sharingWithout(s *Shard, node, without kv.NodeID) int {
 // possible one that is not getting full, and in the zone with the fewest other nodes of the
 // shard. A shard that is to be merged moves only with the one that takes its keys.
 func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
-	if s.Merge != nil {
+	leader := p.reports.leaderOf(s.ID)
+	if s.Merge != nil || p.paced && p.sending[leader] {
 		return
 	}
 	size, best, least := p.reports.sizeOf(s), -1, 0
@@ -407,7 +414,7 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	}
 	p.transit.coming += size
 	p.transit.going[from] += size
-	p.moved[s.ID] = true
+	p.moved[s.ID], p.sending[leader] = true, true
 	lost := p.lost[from] || from != 0 && !p.reports.reached[from]
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: lost})
 }

@@ -109,6 +109,7 @@ func (w *saturable) run(d time.Duration) int {
 		if !due {
 			continue
 		}
+		w.checkPace(step.Moves)
 		if w.m, w.changes = step.Map, w.changes+1; step.Grown != nil {
 			w.m = w.m.FinishSplit(step.Grown.Shard, 1)
 		} else if step.Shrunk != nil {
@@ -117,6 +118,18 @@ func (w *saturable) run(d time.Duration) int {
 		}
 	}
 	return w.changes - before
+}
+
+// checkPace fails if a leader is to send two copies at once while calls wait.
+func (w *saturable) checkPace(moves []Move) {
+	copies := map[kv.NodeID]int{}
+	for _, mv := range moves {
+		if leader := w.m.Shard(mv.Shard).Nodes[0]; mv.To != 0 && w.use(leader) > 1 {
+			if copies[leader]++; copies[leader] > 1 {
+				w.t.Errorf("node %v sends two copies in %+v", leader, moves)
+			}
+		}
+	}
 }
 
 func (w *saturable) mustHave(shards int, obstacle health.Obstacle) {
@@ -135,7 +148,7 @@ func TestSaturatedShardSpreads(t *testing.T) {
 		w.join("")
 	}
 	w.run(3 * time.Minute)
-	w.mustHave(8, "")
+	w.mustHave(9, "")
 	if _, leaders := w.shares(); slices.Max(leaders) != 1 {
 		t.Errorf("the nodes lead %v", leaders)
 	}
