@@ -10,7 +10,6 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // cutOffWithLease gives alice a tenant on one node, and a lease. Then it cuts node 1 off from all
@@ -99,7 +98,6 @@ func TestRestartedNodeRenewsByItsNote(t *testing.T) {
 		h.is(err, nil)
 		k := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler), auth.Policy{})
 		defer k.Close()
-		<-time.After(auth.ViewTTL)
 		restarted := auth.NewGuard(h.host, k)
 		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
 		defer cancel()
@@ -110,28 +108,30 @@ func TestRestartedNodeRenewsByItsNote(t *testing.T) {
 	})
 }
 
-// lonelyHost has no replica of the system shard, and reaches no peer.
-type lonelyHost struct{ forgetfulHost }
-
-func (h lonelyHost) AskAll(ctx context.Context, topic string, query []byte) []meter.Answer {
-	return h.forgetfulHost.AskAll(ctx, topic, query)[:1]
-}
-
-// A password may have changed while the node was down.
-func TestNoteAloneLetsNobodyIn(t *testing.T) {
-	inHosting(t, func(h *hostCluster) {
-		h.cutOffWithLease(3)
-		k := auth.NewKeeper(lonelyHost{forgetfulHost{h.mortal}}, slog.New(slog.DiscardHandler),
-			auth.Policy{})
-		defer k.Close()
-		ctx, cancel := context.WithTimeout(h.by("alice"), time.Minute)
-		defer cancel()
-		_, err := auth.NewGuard(h.host, k).Range(ctx,
-			kv.RangeRequest{Range: kv.PointRange([]byte("k")), Serializable: true})
-		if err == nil {
-			t.Error("a node has served a read by users that no other has confirmed")
-		}
-	})
+// Users may have lost their rights while the node and its peer were down. Only the majority of a
+// tenant knows better.
+func TestNoteAllowsOnlyReadsOfReachedTenants(t *testing.T) {
+	for _, c := range []struct {
+		user string
+		on   kv.NodeID
+		want error
+	}{
+		{"alice", 1, kv.ErrPermissionDenied}, // the note decides, and has no key for her
+		{"alice", 3, kv.ErrNoLeader},
+		{"root", 1, kv.ErrNoLeader},
+	} {
+		inHosting(t, func(h *hostCluster) {
+			h.cutOffWithLease(c.on)
+			k := auth.NewKeeper(forgetfulHost{h.mortal}, slog.New(slog.DiscardHandler),
+				auth.Policy{})
+			defer k.Close()
+			ctx, cancel := context.WithTimeout(h.by(c.user), time.Minute)
+			defer cancel()
+			_, err := auth.NewGuard(h.host, k).Range(ctx,
+				kv.RangeRequest{Range: kv.PointRange([]byte("a")), Serializable: true})
+			h.is(err, c.want)
+		})
+	}
 }
 
 // The note is damaged, or a restore has made none.

@@ -54,9 +54,9 @@ type Keeper struct {
 	noting sync.Mutex
 	// notedData is the record in the note, nil if that is damaged. noting guards it.
 	notedData []byte
-	// startNote is the note at the start. It may lack a revocation, so it is no view by itself.
-	startNote kv.Record
-	startedAt time.Time
+	// startedBlind means that the node had no view from its own replica at startedAt.
+	startedBlind bool
+	startedAt    time.Time
 	// fetches counts the fetches started.
 	fetches atomic.Uint64
 	// firstFetchDone is closed after the first fetch, successful or not.
@@ -119,12 +119,13 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 
 func (k *Keeper) startHosting(ctx context.Context) {
 	k.host.TrustUsersFor(0)
-	k.startNote = k.host.NotedUsers()
-	k.noted.Store(k.startNote.Version)
-	k.notedData = k.startNote.Data
-	if v := k.known.Load(); v != nil {
+	noted, v := k.host.NotedUsers(), k.known.Load()
+	k.noted.Store(noted.Version)
+	if k.notedData, k.startedBlind = noted.Data, v == nil; v != nil {
 		k.noteAuth(v) // a restore or an earlier release has noted nothing
-		k.installNote()
+	}
+	if err := k.installCopy(noted); err != nil {
+		k.log.Warn("users and roles that this node has recorded not read", "err", err)
 	}
 	k.host.Answer(viewTopic, k.answerView)
 	k.host.Answer(enabledTopic, k.answerEnabled)

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
 )
@@ -35,14 +33,10 @@ func (k *Keeper) askPeers(ctx context.Context) {
 		return
 	}
 	began, query := time.Now(), binary.AppendUvarint(nil, k.knownVersion())
-	for i, a := range k.host.AskAll(ctx, enabledTopic, query) {
+	for _, a := range k.host.AskAll(ctx, enabledTopic, query) {
 		noted, n := binary.Uvarint(a.Data)
 		if n <= 0 {
 			continue
-		}
-		if counts := i > 0 || k.isOnlyNodeOfTenant(a.Node); counts && noted != 0 &&
-			noted <= k.startNote.Version {
-			k.installNote()
 		}
 		version, size := binary.Uvarint(a.Data[n:])
 		theirs := kv.Record{Version: version, Data: a.Data[n+max(size, 0):]}
@@ -56,27 +50,12 @@ func (k *Keeper) askPeers(ctx context.Context) {
 	}
 }
 
-// isOnlyNodeOfTenant reports whether a node is a tenant's majority by itself, so that no revocation
-// in there succeeds without it.
-func (k *Keeper) isOnlyNodeOfTenant(node kv.NodeID) bool {
-	return slices.ContainsFunc(k.shardMap().Tenants, func(s placement.Shard) bool {
-		return slices.Equal(s.Nodes, []kv.NodeID{node})
-	})
-}
-
 // knownVersion returns that of the view, 0 without one.
 func (k *Keeper) knownVersion() uint64 {
 	if v := k.known.Load(); v != nil {
 		return v.version
 	}
 	return 0
-}
-
-// installNote installs the tables of the start's note, unless this node has known newer ones.
-func (k *Keeper) installNote() {
-	if err := k.installCopy(k.startNote); err != nil {
-		k.log.Warn("users and roles that this node has recorded not read", "err", err)
-	}
 }
 
 // installCopy installs the tables of a peer or of the node's note, unless this node has known newer
@@ -124,6 +103,15 @@ func (k *Keeper) renewsByLastView(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// readsByLastView reports whether an expired view may allow a serializable read. A node that has
+// only copies since its start may have been down for long, and so may its peers. Then only the
+// majority of the caller's tenant rules out a revocation.
+func (k *Keeper) readsByLastView(ctx context.Context) bool {
+	v := k.known.Load()
+	return !k.startedBlind || v != nil && (v.floor > 0 || !v.confirmed.IsZero()) ||
+		k.renewsByLastView(ctx)
 }
 
 // noteAuth lets the next start know whether authentication was enabled.

@@ -144,7 +144,8 @@ func (k *Keeper) admit(
 ) (t *Tenant, err error) {
 	if !k.Open() {
 		err = k.untilRouted(ctx, func() error {
-			return k.check(ctx, q.stale, func(u *User, r *rights) (err error) {
+			stale := q.stale && (q.keys == nil || k.readsByLastView(ctx))
+			return k.check(ctx, stale, func(u *User, r *rights) (err error) {
 				if err = allowed(u, r); err == nil {
 					t, err = r.enter(ctx, u, q)
 				}
