@@ -79,7 +79,8 @@ func (a *userAPI) changeUsers(
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	return a.showUsers(w, r, nil, show)
+	// The change may have replaced the caller's password, or taken its role.
+	return a.showUsers(w, r.WithContext(auth.AsNode(r.Context())), nil, show)
 }
 
 // showUsers answers with a part of the tables. self reports whether a user may see it
