@@ -121,31 +121,28 @@ func (m *Members) SetUnfit(nodes []kv.NodeID) { m.unfit = nodes }
 
 func (m *Members) isFit(rep placement.Replica) bool { return !slices.Contains(m.unfit, rep.Node) }
 
-// lastTransfer is a transfer to a replica, which had the log up to match. It may be prolonged left
-// times.
+// lastTransfer is a transfer to a replica. It may be prolonged left times.
 type lastTransfer struct {
-	to    kv.ReplicaID
-	match uint64
-	left  int
+	to   kv.ReplicaID
+	left int
 }
 
 const prolongsMax = 4
 
-// prolongTransfer goes on with a transfer that Raft has given up, while the log is still on its way
-// to the successor. On a saturated link that takes longer than an election timeout.
+// prolongTransfer goes on with a transfer that Raft has given up, while the log has not reached a
+// majority. On a saturated link that takes longer than an election timeout, and new writes would
+// wait for it anyway.
 func (m *Members) prolongTransfer(now wire.Instant) {
-	o := &m.lastTransfer
-	if o.left == 0 || m.cfg.Shard.IsSystem() || m.TransferInProgress() {
+	t := &m.lastTransfer
+	if t.left == 0 || m.cfg.Shard.IsSystem() || m.TransferInProgress() {
 		return
 	}
-	match, last := m.match(o.to), m.lastIndex()
-	isOnItsWay := match > o.match || m.raft.BasicStatus().GetCommit() < last
-	if match >= last || !isOnItsWay || !m.responsive(now, o.to) {
-		o.left = 0
+	if m.raft.BasicStatus().GetCommit() >= m.lastIndex() || !m.responsive(now, t.to) {
+		t.left = 0
 		return
 	}
-	o.match, o.left = match, o.left-1
-	m.raft.TransferLeader(uint64(o.to))
+	t.left--
+	m.raft.TransferLeader(uint64(t.to))
 }
 
 // retryElections is the pause after a transfer that has failed, in election timeouts. Writes wait

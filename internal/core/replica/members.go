@@ -48,7 +48,7 @@ type Members struct {
 type leadingTerm struct {
 	// ticks counts the ticks of this term, transfers the transfers started in it.
 	ticks, transfers int
-	// retryTick is the first tick at which a transfer to the preferred node may follow the last one.
+	// retryTick is the first tick at which a transfer to the preferred node may be tried again.
 	retryTick    int
 	lastTransfer lastTransfer
 	// leavingTicks counts the ticks at which it could have handed over to leave the shard.
@@ -309,7 +309,7 @@ func (m *Members) transfer(to placement.Replica) {
 	m.transfers++
 	m.leaderLease.disabled = true
 	m.log.Info("offers leadership", "to", to.Node, "term", m.role.term)
-	m.lastTransfer = lastTransfer{to: to.ID, match: m.match(to.ID), left: prolongsMax}
+	m.lastTransfer = lastTransfer{to: to.ID, left: prolongsMax}
 	m.raft.TransferLeader(uint64(to.ID))
 }
 

@@ -64,7 +64,8 @@ func TestPagesWithoutACountCanBeDivided(t *testing.T) {
 		r, got := &Replica{group: &group{}}, kv.Traffic{}
 		for window := range wire.Instant(10) {
 			for i := range 200 {
-				page := kv.RangeRequest{Range: kv.Range{Start: []byte{byte(i)}}, Limit: 5, WantCount: counts}
+				page := kv.RangeRequest{Limit: 5, WantCount: counts}
+				page.Start = []byte{byte(i)}
 				r.traffic.note(1, 2, true, &wire.Request{Range: &wire.RangeAt{RangeRequest: page}})
 			}
 			got = r.MeasureTraffic((window+1)*wire.Instant(time.Second), 1)

@@ -67,7 +67,8 @@ func TestDistanceIgnoresQueues(t *testing.T) {
 	distance := func(roundTrips ...time.Duration) time.Duration {
 		now += wire.Instant(time.Second)
 		for i, roundTrip := range roundTrips {
-			here.Heard(now, kv.NodeID(i+2), &wire.Greeting{Stamp: now, Echo: now - wire.Instant(roundTrip)})
+			g := &wire.Greeting{Stamp: now, Echo: now - wire.Instant(roundTrip)}
+			here.Heard(now, kv.NodeID(i+2), g)
 		}
 		return here.Distance()
 	}
