@@ -62,7 +62,7 @@ func (t *thread) compare(eff *worker.Effects) {
 	}
 	if state := cs.State(); c.driven == nil && state.Mismatches > 0 && !c.hasChangedValue() {
 		c.failf("%v has got different digests from sound replicas: %+v", n.id, state)
-	} else if c.driven == nil && state.MapAhead {
+	} else if c.driven == nil && state.MapAhead && c.cfg.Faults.Remap == 0 { // that forges maps
 		c.failf("%v takes its map for one of another history", n.id)
 	}
 }
