@@ -82,7 +82,7 @@ func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
 		z.version, z.changedAt = m.Version(), now
 	}
 	before := z.shards
-	z.at, z.waits, z.shards = now, r.waits(m), map[kv.ShardID]*saturated{}
+	z.at, z.waits, z.shards = now, r.waits(m, z.suspect), map[kv.ShardID]*saturated{}
 	z.led, z.total = map[kv.NodeID]int64{}, 0
 	queued := map[kv.NodeID]float64{}
 	for s := range m.DataShards {
@@ -145,8 +145,9 @@ func (z *saturation) hasRoomElsewhere(s *Shard, m *Map, r *Reports) bool {
 			continue
 		}
 		members++
-		helps = helps || z.led[n.ID] <= z.led[z.shards[s.ID].leader]/roomPart && r.takesLeaders(n.ID) &&
-			!r.shortOfCPU(n.ID) && (m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
+		hasRoom := z.led[n.ID] <= z.led[z.shards[s.ID].leader]/roomPart && !r.shortOfCPU(n.ID)
+		helps = helps || hasRoom && r.takesLeaders(n.ID) &&
+			(m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
 	}
 	return helps && float64(z.cost(s.ID, r)*int64(members)) >= sharePart*float64(z.total)
 }
@@ -186,7 +187,8 @@ func (p *plan) tryOtherLeader() {
 			continue
 		}
 		leader, at := z.shards[s.ID].leader, slices.Index(s.Nodes, z.nextLeader(s, p.reports))
-		if at > 0 && (s.Nodes[0] == leader || z.suspect == leader && z.at-z.changedAt > steadyAfter) {
+		hasFailed := z.suspect == leader && z.at-z.changedAt > steadyAfter
+		if at > 0 && (s.Nodes[0] == leader || hasFailed) {
 			s.Nodes = slices.Clone(s.Nodes)
 			s.Nodes[0], s.Nodes[at] = s.Nodes[at], s.Nodes[0]
 			z.suspect, z.suspectedAt = leader, z.at

@@ -242,6 +242,20 @@ func TestShardThatSaturatesItsDisksSpreads(t *testing.T) {
 	}
 }
 
+// The others' calls take a little long, but only those of the slow node queue up.
+func TestSlowNodesCallsDoNotSaturateTheNextLeader(t *testing.T) {
+	w := newSaturable(t, 5, 90)
+	w.slow = []kv.NodeID{1}
+	w.change = func(answers []kv.StatusAnswer) {
+		for _, a := range answers {
+			calls := &a.Status.Calls.Shards[0]
+			calls.Latency = max(calls.Latency, 10*time.Millisecond)
+		}
+	}
+	w.run(30 * time.Minute)
+	w.mustHave(1, "")
+}
+
 func TestBurstSplitsNothing(t *testing.T) {
 	w := newSaturable(t, 5, 0)
 	for range 20 {

@@ -31,8 +31,9 @@ type wait struct {
 	readBytes int64
 }
 
-// waits returns the calls to each shard that has had any.
-func (r *Reports) waits(m *Map) map[kv.ShardID]wait {
+// waits returns the calls to each shard that has had any. It leaves out those that the node suspect
+// sends to other leaders and that wait for the network: its own link may be slow.
+func (r *Reports) waits(m *Map, suspect kv.NodeID) map[kv.ShardID]wait {
 	var fastest time.Duration
 	for _, st := range r.answered {
 		if st.Calls != nil && st.Calls.FastestWrite > 0 {
@@ -48,8 +49,11 @@ func (r *Reports) waits(m *Map) map[kv.ShardID]wait {
 		for _, c := range st.Calls.Shards {
 			w := all[c.Shard]
 			w.calls, w.readBytes = w.calls+c.PerSecond, w.readBytes+c.ReadBytes
-			if c.Latency >= waitFactor*fastest+waitMargin {
-				w.add(&c, r.leaderOf(c.Shard) == n.ID)
+			atLeader := r.leaderOf(c.Shard) == n.ID
+			if n.ID == suspect && !atLeader && c.WaitsFor == kv.ResourceNetwork {
+				w.calls -= c.PerSecond
+			} else if c.Latency >= waitFactor*fastest+waitMargin {
+				w.add(&c, atLeader)
 			}
 			all[c.Shard] = w
 		}
