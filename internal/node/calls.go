@@ -70,6 +70,16 @@ func (m *callMeter) observe(
 	}
 }
 
+// readBytes returns the bytes a second that the clients have read in the last window.
+func (m *callMeter) readBytes() (sum int64) {
+	if calls := m.last.Load(); calls != nil {
+		for _, c := range calls.Shards {
+			sum += c.ReadBytes
+		}
+	}
+	return sum
+}
+
 func isPut(r kv.Result) bool { return r.Put != nil }
 
 // measure ends a window, and begins the next. distance is that of timing.Timers.

@@ -96,6 +96,9 @@ func (m *linkMeter) round(to Member) (long bool) {
 	if m.lost.push(to.Lost - m.last.Lost); to.Queued && m.lost[0] > 0 {
 		m.lost[0] = 0 // that is how TCP finds the rate; another leader would lose as many
 	}
+	if to.Queued && isSame {
+		m.long.lost = 0 // it waits behind other messages
+	}
 	m.last = to
 	m.unheard++
 	return m.long.round(isSame && m.unheard == 1)
@@ -132,7 +135,7 @@ func (m *linkMeter) fault() kv.FindingKind {
 		return LinkMTU
 	case m.outages.repeats(1) >= repeatsMin:
 		return LinkUnstable
-	case m.isMissing(), m.relayed >= relayedRounds:
+	case m.isMissing() && min(m.queued, m.lasted) < missingRounds, m.relayed >= relayedRounds:
 		return LinkBroken
 	case m.lost.repeats(1) >= lossyRounds && 100*m.lost.sum() >= lossyPercent*m.sent.sum():
 		return LinkUnstable

@@ -88,6 +88,18 @@ func TestLinkIsSaturatedIfAllItsPacketsWait(t *testing.T) {
 	}
 }
 
+func TestLateProbesOnSaturatedLinkAreNoFault(t *testing.T) {
+	for _, queued := range []bool{false, true} {
+		m := linkMeter{}
+		for range 4 * longRounds {
+			m.round(Member{Connected: true, Queued: queued})
+		}
+		if fault := m.fault(); (fault == "") != queued {
+			t.Errorf("queued %v: %q", queued, fault)
+		}
+	}
+}
+
 func TestPauseIsNoFaultOfDiskOrPeer(t *testing.T) {
 	m, now := NewMonitor(0, 1), wire.Instant(time.Minute)
 	in := &Measured{Members: []Member{{Node: 1}, {Node: 2}}, Stuck: time.Minute}

@@ -9,8 +9,8 @@ import (
 // Compression costs CPU, so a node compresses only where bytes cost more: for a peer in another
 // zone, and on a saturated link (docs/decisions/0067).
 const (
-	// A message or a chunk is compressed if it has compressedMin to compressedMax bytes, and shrinks
-	// by one part in savedPart.
+	// A message or a chunk is compressed if it has compressedMin to compressedMax bytes, and
+	// shrinks by one part in savedPart.
 	compressedMin, compressedMax = 1 << 10, payloadStepBytes
 	savedPart                    = 8
 	// expandedMax bounds what the compressed parts of a frame expand to.

@@ -41,7 +41,8 @@ func TestCompressesBetweenZones(t *testing.T) {
 				t.Errorf("%s: %v arrived in %d bytes", name, got, messages)
 			}
 			err := sender.SendSnapshot(t.Context(), 2, snapshotHeader(), numberedPairs(pairs))
-			if size := sent() - messages; err != nil || taken != pairs || (size < 100*pairs) != c.want {
+			size := sent() - messages
+			if err != nil || taken != pairs || (size < 100*pairs) != c.want {
 				t.Errorf("%s: %d pairs arrived in %d bytes: %v", name, taken, size, err)
 			}
 		})

@@ -106,7 +106,8 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 		c.refuse(err)
 		return err
 	}
-	c.heartbeatsApart, c.peerExpands, c.peerZone = answer.HeartbeatsApart, answer.Expands, answer.Zone
+	c.heartbeatsApart = answer.HeartbeatsApart
+	c.peerExpands, c.peerZone = answer.Expands, answer.Zone
 	return nil
 }
 

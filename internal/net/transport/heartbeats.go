@@ -67,16 +67,19 @@ func leadingRun(msgs []wire.Message) []wire.Message {
 }
 
 // isUrgent reports whether a message is short, and its timeout too. On a saturated link, followers
-// would otherwise send their reads to the leader, and the planner would miss the nodes' status.
+// would otherwise send their reads to the leader, the planner would miss the nodes' status, and
+// their views of the users would expire.
 func isUrgent(m *wire.Message) bool {
 	switch {
 	case m.Raft != nil:
 		return slices.Contains(urgentKinds, m.Raft.Msg.GetType())
 	case m.Request != nil:
-		return m.Request.Status != nil && m.Request.Status.Topic == ""
+		q := m.Request
+		return q.Status != nil && q.Status.Topic == "" || q.Record != nil && !q.Record.Replace
 	case m.Response != nil:
-		st := m.Response.Status
-		return st != nil && st.Topic == "" && len(st.Data) <= urgentBytesMax
+		st, record := m.Response.Status, m.Response.Record
+		return st != nil && st.Topic == "" && len(st.Data) <= urgentBytesMax ||
+			record != nil && len(record.Data) <= urgentBytesMax
 	}
 	return m.Heartbeats != nil
 }

@@ -111,14 +111,16 @@ func TestReadIndexAndStatusPassLargeMessage(t *testing.T) {
 	index.Raft.Msg.Type = raftpb.MsgReadIndexResp.Enum()
 	status := wire.Message{Response: &wire.Response{ID: 1}}
 	status.Response.Status = &wire.StatusResponse{Data: []byte("{}")}
-	for _, m := range []wire.Message{index, status} {
+	users := wire.Message{Response: &wire.Response{ID: 2}}
+	users.Response.Record = &kv.Record{Version: 1}
+	for _, m := range []wire.Message{index, status, users} {
 		withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
 			p.mustBeat(t, 1)
 			p.first.Send(2, request(3, 2<<20))
 			synctest.Wait()
 			before := p.first.peer(2).counters.messagesSent.Load()
 			p.first.Send(2, m)
-			time.Sleep(10 * time.Millisecond)
+			<-time.After(10 * time.Millisecond)
 			if p.first.peer(2).counters.messagesSent.Load() == before {
 				t.Errorf("%+v waits", m)
 			}

@@ -12,7 +12,7 @@ import (
 type tricklingConn struct{ net.Conn }
 
 func (c tricklingConn) Read(p []byte) (int, error) {
-	time.Sleep(second / 10)
+	<-time.After(second / 10)
 	return c.Conn.Read(p[:min(len(p), 1<<10)])
 }
 
