@@ -73,7 +73,8 @@ func TestLinkIsSaturatedIfAllItsPacketsWait(t *testing.T) {
 				now += wire.Instant(TickInterval)
 			}
 			in := &Measured{Members: []Member{
-				{Node: 1}, {Node: 2, Connected: true, Queued: true},
+				{Node: 1},
+				{Node: 2, Connected: true, Queued: true},
 				{Node: 3, Connected: true, Queued: toAll},
 			}}
 			for _, p := range m.Round(now, in) {
