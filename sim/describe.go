@@ -63,6 +63,8 @@ func describeRequest(r *wire.Request) string {
 		return fmt.Sprintf("%d revisions", r.Oracle.Count)
 	case r.Txn != nil:
 		return describeTxn(r.Txn)
+	case r.Deposit != nil:
+		return fmt.Sprintf("deposit %d values", len(r.Deposit.Values))
 	case r.Sequence != nil:
 		return "sequence " + describeTxn(&r.Sequence.Txn)
 	case r.Range != nil:
