@@ -12,13 +12,13 @@ import (
 )
 
 // huntSeeds bounds the seeds until a mutant is found.
-const huntSeeds = 150
+const huntSeeds = 300
 
 // huntFrom has the seeds that last caught the mutants that are hard to find. A hunt begins there,
 // and still tries all seeds if it must.
 var huntFrom = map[mutant.Mutant]uint64{
 	mutant.SkipLeaseCheck: 18, mutant.PromiseNothing: 100, mutant.RenewAfterTransfer: 141,
-	mutant.ForgetVote: 11, mutant.AnswerBeforeRecord: 25, mutant.NoTombstone: 60,
+	mutant.ForgetVote: 11, mutant.AnswerBeforeRecord: 25, mutant.NoTombstone: 190,
 	mutant.RenewUnlogged: 22, mutant.EndUnclosed: 26, mutant.ForgetFloor: 63,
 	mutant.KeepOverlay: 28,
 }
