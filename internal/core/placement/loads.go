@@ -19,7 +19,8 @@ type loads struct {
 	// capacity is the cost at which a node's leaders are saturated, 0 if none has been. If it is
 	// known, it replaces busy, and the loads are costs.
 	capacity int64
-	at       wire.Instant
+	// since and at are the times of the first look and the last.
+	since, at wire.Instant
 	// shards has only those that have had requests.
 	shards map[kv.ShardID]*shardLoad
 	// splitOff has the shards that this planner has split off because of their load.
@@ -67,6 +68,8 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64, z *satura
 	part := 0.0
 	if l.shards != nil {
 		part = min(1, float64(now-l.at)/float64(loadMemory))
+	} else {
+		l.since = now
 	}
 	l.busy, l.at = float64(cmp.Or(l.capacity, busy, BusyLoad)), now
 	shards := map[kv.ShardID]*shardLoad{}
@@ -122,10 +125,13 @@ func (l *loads) relative(load float64) float64 {
 }
 
 // areQuiet reports whether a shard and the one before it have little enough load to be
-// merged.
+// merged. In a cluster that has been saturated, an earlier planner may have just split them.
 func (l *loads) areQuiet(before, s *Shard) bool {
+	if l.capacity > 0 && l.at-l.since < mergePause {
+		return false
+	}
 	pause := wire.Instant(1)
-	if l.splitOff[s.ID] {
+	if l.splitOff[s.ID] || l.capacity > 0 {
 		pause = mergePause
 	}
 	return !slices.ContainsFunc([]kv.ShardID{before.ID, s.ID}, func(id kv.ShardID) bool {

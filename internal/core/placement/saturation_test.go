@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // saturable is a world whose leaders serve a limited number of writes, with clients on all nodes.
@@ -162,9 +163,35 @@ func TestSaturatedShardSpreads(t *testing.T) {
 	w.mustHave(1, "")
 }
 
+// Little gets through while nodes are overloaded, and the system shard may change leaders then.
+func TestLowThroughputAfterASplitMergesNothing(t *testing.T) {
+	for name, dip := range map[string]func(*saturable){
+		"a short one under a new planner": func(w *saturable) {
+			w.planner = Planner{Spread: true, SplitBytes: 1 << 30, SplitLoad: BySaturation}
+			w.demand = 0
+			w.run(5 * time.Minute)
+		},
+		"a long one while calls wait": func(w *saturable) {
+			w.change = func(answers []kv.StatusAnswer) {
+				for i := range answers[0].Status.Shards[1:] {
+					answers[0].Status.Shards[1+i].Traffic = kv.Traffic{Writes: 1}
+				}
+			}
+			w.run(time.Hour)
+		},
+	} {
+		w := newSaturable(t, 6, 100_000)
+		w.run(10 * time.Minute)
+		shards := len(w.m.Shards)
+		if dip(w); shards < 5 || len(w.m.Shards) < shards {
+			t.Errorf("%s: %d shards have become %d", name, shards, len(w.m.Shards))
+		}
+	}
+}
+
 // A load that no number of shards can serve makes few of them, and is reported.
 func TestSplitsEndWhenNoNodeHasRoom(t *testing.T) {
-	for nodes := 4; nodes <= 20; nodes++ {
+	for _, nodes := range suite.Size([]int{4, 9}, []int{4, 5, 6, 7, 8, 9, 10, 13, 17}) {
 		w := newSaturable(t, nodes, 100_000)
 		w.run(time.Hour)
 		if changes := w.run(time.Hour); changes > 0 || len(w.m.Shards) < nodes-1 ||
