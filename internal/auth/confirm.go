@@ -64,8 +64,8 @@ func (k *Keeper) awaitViews(ctx context.Context, r revocation) error {
 		k.log.Warn("a revocation has not reached most nodes of a tenant, which may still renew "+
 			"its leases", event.Command, "tenant", name)
 		return kv.Because(errUnreached, "the change is made, but most nodes of tenant %q don't "+
-			"answer. Until they learn of it, they may renew leases as before; see miruvor status",
-			name)
+			"answer. Until they learn of it, they may renew leases and serve serializable reads "+
+			"as before; see miruvor status", name)
 	}
 	return nil
 }
