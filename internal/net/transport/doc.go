@@ -12,7 +12,7 @@
 // Each node dials every other node, and sends only on the connections that it dialled. So
 // two nodes keep two connections, one for each direction. All messages that wait for one
 // node share a frame, a system call and a checksum, whatever their shard. During a long
-// write, Raft heartbeats and their responses use a separate connection.
+// write, Raft heartbeats and other urgent messages use a separate connection.
 //
 // If two nodes can't reach each other, they use a detour: a third node, the relay,
 // forwards the bytes between them without reading them:
@@ -25,7 +25,7 @@
 //     protocol version, cluster, node id and data formats, and Handler.Hello has
 //     accepted the peer.
 //  2. Messages from one node to another arrive in the order sent, each at most once. The
-//     exceptions: heartbeats and their responses are unordered, and long range responses
+//     exceptions: urgent messages (isUrgent) are unordered, and long range responses
 //     and Raft appends may be overtaken, though one shard's appends stay in order. Any
 //     message may be lost: the queue is bounded, a broken connection loses what was
 //     written to it and not read, and messages to an unreachable peer are dropped.

@@ -28,7 +28,7 @@ func (p *peer) put(msgs []wire.Message) (added int) {
 	for added < len(msgs) {
 		run, apart := leadingRun(msgs[added:]), 0
 		if isUrgent(&run[0]) {
-			apart = p.putHeartbeats(run)
+			apart = p.putUrgent(run)
 		}
 		if apart < len(run) {
 			if n := apart + p.queue.put(run[apart:]); n < len(run) {
@@ -40,15 +40,15 @@ func (p *peer) put(msgs []wire.Message) (added int) {
 	return added
 }
 
-// putHeartbeats uses the heartbeat queue only while the main connection is in a write that
+// putUrgent uses the heartbeat queue only while the main connection is in a write that
 // makes progress. Heartbeats must not bypass a stuck write: a leader that can't send
 // entries has to lose leadership.
-func (p *peer) putHeartbeats(heartbeats []wire.Message) (added int) {
+func (p *peer) putUrgent(msgs []wire.Message) (added int) {
 	p.mu.Lock()
 	out := p.out
 	p.mu.Unlock()
 	if out != nil && out.isAdvancing() {
-		added = p.heartbeats.put(heartbeats)
+		added = p.heartbeats.put(msgs)
 	}
 	if !p.heartbeats.isOpen() {
 		p.heartbeats.wake() // so that a connection is made
