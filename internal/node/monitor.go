@@ -22,8 +22,8 @@ const healthTopic = "health"
 // monitor runs the node's health.Monitor. It waits for no worker and no disk.
 type monitor struct {
 	node *Node
-	// sentBytes has what the node had sent to its peers at the last round.
-	sentBytes atomic.Uint64
+	// peerBytes has what the node had exchanged with its peers at the last round.
+	peerBytes atomic.Uint64
 
 	mu   sync.Mutex // guards the fields below
 	core *health.Monitor
@@ -116,17 +116,17 @@ func (m *monitor) measure() *health.Measured {
 	return in
 }
 
-// busyBytes is what a node sends in a round at least if it saturates its link. Below that, a longer
-// round trip has another cause, such as a changed route.
+// busyBytes is what passes a node's link in a round at least if it is saturated. Below that, a
+// longer round trip has another cause, such as a changed route.
 const busyBytes = 64 << 10
 
 func (m *monitor) members() (members []health.Member) {
 	n, state := m.node, m.node.membership.state()
-	links, sent := map[kv.NodeID]transport.PeerStatus{}, uint64(0)
+	links, passed := map[kv.NodeID]transport.PeerStatus{}, uint64(0)
 	for _, p := range n.transport.Peers() {
-		links[p.Node.ID], sent = p, sent+p.Counters.BytesSent
+		links[p.Node.ID], passed = p, passed+p.Counters.BytesSent+p.Counters.BytesReceived
 	}
-	isBusy := int64(sent-m.sentBytes.Swap(sent))+n.calls.readBytes() >= busyBytes
+	isBusy := int64(passed-m.peerBytes.Swap(passed))+n.calls.readBytes() >= busyBytes
 	for _, node := range n.nodes() {
 		if node.ID != n.self.ID && !state.Founding.Exists() {
 			continue // they are no peers yet

@@ -155,9 +155,10 @@ func findSaturatedLinks(c *Cluster) (found Findings) {
 		if queued >= max(len(r.Facts.Hears), 2) && !c.isStarved(r) {
 			found = append(found, kv.Finding{
 				Kind: LinkSaturated, Node: r.Node, Severity: kv.SeverityWarning,
-				Cause: "the network of " + r.Name + " is saturated: for a minute, its packets to " +
-					"all other nodes have waited in queues",
-				Remedy: "Spread its clients over more nodes, add nodes, or use faster links.",
+				Cause: "the network of " + r.Name + " looks saturated: for a minute, its round " +
+					"trips to all other nodes have been longer than before",
+				Remedy: "Spread its clients over more nodes, add nodes, or use faster links. If " +
+					"only its route has become longer, this ends within five minutes.",
 			})
 		}
 	}

@@ -5,8 +5,12 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// lateAfter is how long a follower may lack an entry that its leader has applied.
-const lateAfter = 5 * timing.Commit
+// lateAfter is how long a follower may lack an entry that its leader has applied. Timers stretch
+// it to lateMax at most: a saturated link stretches them too.
+const (
+	lateAfter = 5 * timing.Commit
+	lateMax   = wire.Instant(3 * lateAfter)
+)
 
 // lateness measures that on a follower. Only time with heartbeats counts, so a pause or a partition
 // does not.
@@ -20,7 +24,7 @@ type lateness struct {
 
 // measureLag takes the leader's applied index, and the last one that has arrived here.
 func (m *Members) measureLag(now wire.Instant, applied, received uint64) {
-	l, limit := &m.lateness, m.timeout(lateAfter)
+	l, limit := &m.lateness, min(m.timeout(lateAfter), lateMax)
 	if received >= applied || m.Joining() {
 		*l = lateness{}
 		return

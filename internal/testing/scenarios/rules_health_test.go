@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -236,18 +237,33 @@ func TestElectionWaitsForSlowDisk(t *testing.T) {
 	})
 }
 
-// The follower gets heartbeats and probes, but no entries.
+// withholdEntries returns a follower that has got heartbeats and probes for a time, but no entries.
+func (st *cluster) withholdEntries(d time.Duration) *node {
+	sick := st.others(st.leader(1))[0]
+	st.Wait(time.Second)
+	st.Drop = func(m *sim.Message) bool {
+		return m.To == sick.ID && m.RaftOf(1) != nil && len(m.Raft.Msg.GetEntries()) > 0
+	}
+	st.leader(1).put("a", "1")
+	st.Wait(d)
+	return sick
+}
+
+// A saturated link has long round trips, and these stretch the timers.
+func TestLongTimersHideNoLag(t *testing.T) {
+	long := timing.Settings{Election: 5 * time.Second}
+	set := comparingEvery(time.Hour)
+	set.health, set.timers = true, map[kv.NodeID]timing.Settings{1: long, 2: long, 3: long}
+	prove(t, set, func(st *cluster) {
+		st.expectNamed(st.withholdEntries(25*time.Second), health.ReplicaLags)
+	})
+}
+
 func TestLaggingReplicaDoesNotCount(t *testing.T) {
 	set := comparingEvery(time.Hour)
 	set.health = true
 	prove(t, set, func(st *cluster) {
-		sick := st.others(st.leader(1))[0]
-		st.Wait(time.Second)
-		st.Drop = func(m *sim.Message) bool {
-			return m.To == sick.ID && m.RaftOf(1) != nil && len(m.Raft.Msg.GetEntries()) > 0
-		}
-		st.leader(1).put("a", "1")
-		st.Wait(10 * time.Second)
+		sick := st.withholdEntries(10 * time.Second)
 		st.expectNamed(sick, health.ReplicaLags)
 		st.expectSurvival(rand.New(rand.NewPCG(1, 1)), sick, health.ReplicaLags)
 		st.Heal()
