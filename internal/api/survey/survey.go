@@ -31,7 +31,7 @@ func AskAll(ctx context.Context, o httpclient.Options) []overview.Answer {
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, askMax, errHangs)
+	ctx, cancel := context.WithTimeoutCause(ctx, patience(answers), errHangs)
 	defer cancel()
 	return WithoutStrangers(append(answers, ask(ctx, more, o)...), len(answers))
 }
@@ -56,9 +56,25 @@ func WithoutStrangers(answers []overview.Answer, named int) []overview.Answer {
 	return answers
 }
 
-// askMax is how long to wait for the other nodes after the first answer, so that one
-// that hangs doesn't delay the overview.
-const askMax = time.Second
+// After the first answer, the other nodes have patienceMin, so that one that hangs doesn't delay
+// the overview. In a saturated cluster a status takes as long as patienceCalls calls.
+const (
+	patienceMin, patienceMax = time.Second, 5 * time.Second
+	patienceCalls            = 20
+)
+
+// patience returns how long to wait for the nodes that have not answered yet.
+func patience(answers []overview.Answer) time.Duration {
+	var latency time.Duration
+	for i := range answers {
+		if calls := answers[i].Status.Calls; calls != nil {
+			for _, c := range calls.Shards {
+				latency = max(latency, c.Latency)
+			}
+		}
+	}
+	return min(max(patienceCalls*latency, patienceMin), patienceMax)
+}
 
 // errHangs is the error of a node that was given up because the others had answered.
 var errHangs = errors.New("no answer")
@@ -74,7 +90,7 @@ func ask(ctx context.Context, endpoints []string, o httpclient.Options) []overvi
 		wg.Go(func() {
 			answers[i] = askOne(ctx, endpoint, o)
 			if answers[i].Err == nil {
-				first.Do(func() { time.AfterFunc(askMax, func() { cancel(errHangs) }) })
+				first.Do(func() { time.AfterFunc(patience(answers[i:i+1]), func() { cancel(errHangs) }) })
 			} else if errors.Is(context.Cause(ctx), errHangs) {
 				answers[i].Err = errHangs
 			}

@@ -10,7 +10,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // TestOneHungNodeDelaysNothing asks two nodes, one of which accepts connections and
@@ -29,5 +31,18 @@ func TestOneHungNodeDelaysNothing(t *testing.T) {
 		httpclient.Options{})
 	if !errors.Is(views[0].Err, errHangs) || views[1].Err != nil || ctx.Err() != nil {
 		t.Errorf("the hung node: %v, the other: %v, %v", views[0].Err, views[1].Err, ctx.Err())
+	}
+}
+
+func TestSaturatedClusterGetsMoreTime(t *testing.T) {
+	for latency, want := range map[time.Duration]time.Duration{
+		time.Millisecond: time.Second, 150 * time.Millisecond: 3 * time.Second,
+		time.Minute: 5 * time.Second,
+	} {
+		answers := make([]overview.Answer, 2)
+		answers[1].Status.Calls = &kv.Calls{Shards: []kv.ShardCalls{{}, {Latency: latency}}}
+		if got := patience(answers); got != want {
+			t.Errorf("calls of %v: %v, want %v", latency, got, want)
+		}
 	}
 }
