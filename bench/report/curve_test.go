@@ -19,7 +19,7 @@ func TestCurve(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := strings.Join(strings.Fields(table.String()), " "); !strings.Contains(got,
-		"| put, 2,000 | a<b | 100 ±0% |") {
+		"| put, 2,000 | a<b | 100 |") {
 		t.Errorf("the table is %s", got)
 	}
 	if err := c.WriteSVG(&picture); err != nil {

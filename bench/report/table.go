@@ -66,10 +66,14 @@ func titles(columns []metric) (all []string) {
 	return all
 }
 
-// cells returns the median and the spread of each column.
+// cells returns the median of each column, and its spread if there are several slices.
 func (r *Result) cells(columns []metric) (all []string) {
 	for _, m := range columns {
-		all = append(all, fmt.Sprintf("%s ±%.0f%%", m.format(m.value(r.Median)), 100*r.spread(m)))
+		cell := m.format(m.value(r.Median))
+		if len(r.Rounds) > 1 {
+			cell += fmt.Sprintf(" ±%.0f%%", 100*r.spread(m))
+		}
+		all = append(all, cell)
 	}
 	return all
 }
@@ -130,11 +134,15 @@ func (r *Report) caption() string {
 	if o.Tenants {
 		layout += "; each shard is a tenant"
 	}
+	rounds := fmt.Sprintf("Medians of %d interleaved slices", o.Rounds)
+	if o.Rounds == 1 {
+		rounds = "One slice"
+	}
 	return fmt.Sprintf("%s; %d keys of %d bytes, values of %d bytes.\n"+
-		"Medians of %d interleaved slices of %g s; clientv3, %s.\n"+
+		"%s of %g s; clientv3, %s.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
 		layout, o.Keys, o.KeyBytes, o.ValueBytes,
-		o.Rounds, o.SliceSeconds, clients,
+		rounds, o.SliceSeconds, clients,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
 
