@@ -123,9 +123,11 @@ func TestQuota(t *testing.T) {
 	if !errors.Is(err, kv.ErrNoSpace) {
 		t.Fatalf("the quota is not kept: %v", err)
 	}
+	// Over its quota the node flushes, and memtables take more room than their files.
+	const memtables = 4 * mib
 	status := c.status(0)
-	if s := status.Storage; s.QuotaBytes != quota || s.Bytes <= quota || s.Bytes > 3*quota ||
-		s.InUseBytes > s.Bytes {
+	if s := status.Storage; s.QuotaBytes != quota || s.Bytes <= quota-memtables ||
+		s.Bytes > 3*quota || s.InUseBytes > s.Bytes {
 		t.Errorf("the status has %+v", s)
 	}
 	// That is too little for the engine to write its files again.
