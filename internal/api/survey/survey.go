@@ -90,7 +90,8 @@ func ask(ctx context.Context, endpoints []string, o httpclient.Options) []overvi
 		wg.Go(func() {
 			answers[i] = askOne(ctx, endpoint, o)
 			if answers[i].Err == nil {
-				first.Do(func() { time.AfterFunc(patience(answers[i:i+1]), func() { cancel(errHangs) }) })
+				wait := patience(answers[i : i+1])
+				first.Do(func() { time.AfterFunc(wait, func() { cancel(errHangs) }) })
 			} else if errors.Is(context.Cause(ctx), errHangs) {
 				answers[i].Err = errHangs
 			}
