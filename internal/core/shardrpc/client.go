@@ -336,6 +336,9 @@ func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
 func (c *Client) Tick(now wire.Instant) {
 	c.soonAt = 0
 	for _, call := range c.calls {
+		if call.state == asked && call.dueAt != 0 { // the timers may have become shorter
+			call.dueAt = min(call.dueAt, now+c.cfg.Timers.Of(call.Policy.timeout(call.tries)))
+		}
 		switch life := call.Policy.Lifetime; {
 		case call.state == idle:
 		case life != 0 && now >= call.began+c.cfg.Timers.Of(life):

@@ -69,6 +69,30 @@ func TestReadFollowsTheLeader(t *testing.T) {
 	}
 }
 
+// A call is sent while round trips are long, and is lost. Once they are short, so is its timeout.
+func TestTimeoutShrinksWithTheRoundTrip(t *testing.T) {
+	timers, tries := timing.New(timing.Settings{}), 0
+	c := New(Config{
+		Node: 1, Map: &placement.Map{System: placement.Shard{Nodes: []kv.NodeID{2}}},
+		Timers: timers, Send: func(wire.Instant, kv.NodeID, *wire.Request) { tries++ },
+	})
+	greet := func(now, roundTrip wire.Instant) {
+		timers.Heard(now, 2, &wire.Greeting{Stamp: now, Echo: now - roundTrip})
+		c.Tick(now)
+	}
+	for now := millis(1000); now <= millis(3000); now += millis(1000) {
+		greet(now, millis(900))
+	}
+	c.Do(millis(3000), &Call{Policy: Policy{Timeout: timing.Commit}})
+	if greet(millis(5000), millis(900)); tries != 1 {
+		t.Fatalf("%d tries while the round trip is long", tries)
+	}
+	greet(millis(6000), millis(1))
+	if greet(millis(7000), millis(1)); tries != 2 {
+		t.Errorf("%d tries a second after it became short", tries)
+	}
+}
+
 // The system shard has moved to a node that an old map does not have it on. Once that node is
 // known to lead, it is the first to be asked for the map.
 func TestMapIsSoughtAtMovedLeader(t *testing.T) {
