@@ -28,7 +28,7 @@ func (c *tenant) checkPrompt(op *Op) {
 	limit := promptMax
 	if moving {
 		limit = promptMoving
-	} else if c.cfg.Net.Slow > 0 {
+	} else if c.cfg.Net.Slow > 0 || op.Asked < c.slowUntil {
 		limit = promptSlow
 	}
 	if took := time.Duration(op.Answered - op.Asked); took > limit {

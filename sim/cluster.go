@@ -26,6 +26,8 @@ type cluster struct {
 	clientState
 	// calm tells that this run has no faults, healed that they have ended.
 	calm, healed bool
+	// slowUntil is when healing ended the slow messages, 0 if there were none.
+	slowUntil Time
 	termState
 	parts
 	probe *probe

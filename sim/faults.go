@@ -488,6 +488,9 @@ func (c *faults) heal() {
 	clear(c.network.cut)
 	clear(c.network.apart)
 	c.network.splitNews = splitNews{}
+	if c.cfg.Net.Slow > 0 {
+		c.slowUntil = c.now
+	}
 	c.cfg.Net.Drop, c.cfg.Net.Slow, c.cfg.Net.Duplicate, c.cfg.Net.Replay = 0, 0, 0, 0
 	for _, id := range c.order {
 		n := c.nodes[id]
