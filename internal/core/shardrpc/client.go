@@ -289,6 +289,9 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	}
 	if resp.Leader == 0 || resp.Leader == from {
 		c.avoidLeader(call.Shard, from)
+		if call.tries%3 == 0 && !slices.Contains(c.holders(call.Shard), c.cfg.Node) {
+			call.hint = c.cfg.Node // the shard may not have left this node yet
+		}
 		moved := !slices.Contains(c.nodesOf(call.Shard), from)
 		if moved && !call.endsOnFailure() && call.tries%3 != 0 {
 			c.send(now, call)

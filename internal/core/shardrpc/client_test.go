@@ -126,6 +126,30 @@ func TestShardIsSoughtAtLeavingNode(t *testing.T) {
 	}
 }
 
+// A node starts with a replica of a shard that its map assigns to another node. The shard can't
+// move there before it has answered, as during a merge.
+func TestShardIsSoughtOnThisNode(t *testing.T) {
+	m := &placement.Map{
+		System: placement.Shard{Nodes: []kv.NodeID{2}},
+		Shards: []placement.Shard{{ID: 1, Nodes: []kv.NodeID{2}}},
+	}
+	var asked kv.NodeID
+	var id uint64
+	c := New(Config{Node: 1, Map: m, Send: func(_ wire.Instant, to kv.NodeID, r *wire.Request) {
+		if r.Shard == 1 {
+			asked, id = to, r.ID
+		}
+	}})
+	c.Do(0, &Call{Shard: 1})
+	for now := RetryMax; asked != 1; now += RetryMax {
+		if now > millis(1000) {
+			t.Fatal("this node is never asked")
+		}
+		c.Receive(now, asked, &wire.Response{ID: id, Code: wire.CodeNotLeader})
+		c.Tick(now + RetryMax)
+	}
+}
+
 type story struct {
 	t      *testing.T
 	d      *datadriven.TestData
