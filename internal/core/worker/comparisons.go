@@ -30,7 +30,7 @@ type Comparisons struct {
 	// excusedAt is when each replica was first seen, or last had nothing to be compared with.
 	excusedAt  map[*replica.Replica]wire.Instant
 	surveyedAt wire.Instant
-	// mapAhead counts the last surveys in which isMapAhead.
+	// mapAhead counts the last surveys in which isMapAhead, although all entries were applied.
 	mapAhead int
 	state    ComparisonState
 }
@@ -121,8 +121,10 @@ func (cs *Comparisons) survey(now wire.Instant) {
 		}
 	}
 	cs.surveyedAt, cs.regular.stale, cs.urgent.stale = now, true, true
-	if cs.mapAhead++; !cs.isMapAhead() {
+	if !cs.isMapAhead() {
 		cs.mapAhead = 0
+	} else if st := rs.byShard[kv.SystemShard].Status(); st.Applied >= st.Commit {
+		cs.mapAhead++ // followers apply a map first if the leader's disk is slow
 	}
 	cs.state = ComparisonState{
 		MapAhead: cs.mapAhead >= mapAheadSurveys,
