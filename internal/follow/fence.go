@@ -110,6 +110,17 @@ func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	if f == 0 {
 		return s.Node.RaiseAlarm(ctx, a)
 	}
+	// Others may raise the same fence. The pause grows until one of them can finish within it.
+	for pause := retryPause; ; pause *= 2 {
+		changed, err = s.acceptFence(ctx, f)
+		if !errors.Is(err, errSuperseded) || !s.cfg.Runtime.Sleep(ctx, pause) {
+			return changed, err
+		}
+	}
+}
+
+// acceptFence raises another cluster's fence in this one. It returns errSuperseded.
+func (s *Store) acceptFence(ctx context.Context, f fenceID) (changed bool, _ error) {
 	r, err := s.read(ctx)
 	switch {
 	case err != nil:

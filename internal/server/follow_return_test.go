@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -271,6 +272,27 @@ func (c *cluster) disarm(user string) {
 	for _, a := range must(client.Alarms(c.t.Context())) {
 		must(client.ClearAlarm(c.t.Context(), a))
 	}
+}
+
+// A promoted cluster fences its old source by itself, and an operator may ask for that meanwhile.
+func TestFenceIsRaisedTwiceAtOnce(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t, "a").start()
+	client := must(etcdclient.New(etcdclient.Options{
+		Endpoints: []string{"http://" + a.config.Client},
+	}))
+	defer client.Close()
+	fence := kv.Alarm{Node: kv.FenceMagic<<48 | 1, Kind: kv.AlarmCorrupt}
+	var wg sync.WaitGroup
+	for range 3 {
+		wg.Go(func() {
+			if _, err := client.RaiseAlarm(t.Context(), fence); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	a.awaitFenced()
 }
 
 func TestRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
