@@ -24,6 +24,13 @@ func findLagging(c *Cluster) (found Findings) {
 	return found
 }
 
+// Lags reports whether a node's replica of a shard does not keep up.
+func (fs Findings) Lags(node kv.NodeID, shard kv.ShardID) bool {
+	return fs.any(node, func(f kv.Finding) bool {
+		return f.Kind == ReplicaLags && f.Shard != nil && *f.Shard == shard
+	})
+}
+
 // withoutExplainedLag drops the lag of nodes that have failed for a known cause.
 func (fs Findings) withoutExplainedLag() (rest Findings) {
 	isFailure := func(f kv.Finding) bool {

@@ -58,7 +58,7 @@ func (p *Planner) largest(m *Map, r *Reports) (grown *Growth) {
 	for i := range m.Shards {
 		s := &m.Shards[i]
 		st := r.leaders[s.ID]
-		if p.SplitBytes > 0 && st.Bytes >= p.SplitBytes && r.canSplit(s, st.Middle) &&
+		if p.SplitBytes > 0 && st.Bytes >= p.SplitBytes && p.canSplit(s, st.Middle, r) &&
 			(grown == nil || st.Bytes > grown.Bytes) {
 			grown = &Growth{Shard: s.ID, Bytes: st.Bytes, At: st.Middle}
 		}
@@ -92,7 +92,7 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 		}
 		if load >= p.SplitLoad && (grown == nil || load > grown.Load) &&
 			p.loads.at >= p.loads.of(s).splitAfter &&
-			r.canSplit(s, traffic.Middle) && slices.ContainsFunc(m.Nodes, helps) {
+			p.canSplit(s, traffic.Middle, r) && slices.ContainsFunc(m.Nodes, helps) {
 			grown = &Growth{Shard: s.ID, Load: load, At: traffic.Middle}
 		}
 	}
@@ -114,14 +114,14 @@ func (r *Reports) isAtRest(m *Map) bool {
 }
 
 // isWell reports whether a shard is settled on nodes that answer, and whose disks are not slow.
-func (r *Reports) isWell(s *Shard) bool {
-	return r.isSettled(s) && !slices.ContainsFunc(s.Nodes, func(id kv.NodeID) bool {
-		return !r.isFit(id)
-	})
+func (r *Reports) isWell(s *Shard) bool { return r.isSettled(s) && r.areFit(s.Nodes) }
+
+func (r *Reports) areFit(nodes []kv.NodeID) bool {
+	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool { return !r.isFit(id) })
 }
 
-// isDiskBound reports whether a shard is settled, and most of its nodes have slow disks. Then its
-// load is the likely cause, not a defect.
+// isDiskBound reports whether most of a shard's nodes have slow disks. Then its load is the likely
+// cause, not a defect.
 func (r *Reports) isDiskBound(s *Shard) bool {
 	slow := 0
 	for _, id := range s.Nodes {
@@ -129,16 +129,17 @@ func (r *Reports) isDiskBound(s *Shard) bool {
 			slow++
 		}
 	}
-	return r.isSettled(s) && 2*slow > len(s.Nodes)
+	return 2*slow > len(s.Nodes)
 }
 
 // canSplit reports whether a shard still has its measured range, and can be split at a
 // key.
-func (r *Reports) canSplit(s *Shard, at []byte) bool {
+func (p *Planner) canSplit(s *Shard, at []byte, r *Reports) bool {
 	st := r.leaders[s.ID]
 	return bytes.Equal(s.Range.Start, st.Start) && bytes.Equal(s.Range.End, st.End) &&
 		len(at) > 0 && !bytes.Equal(s.Range.Start, at) && s.Range.Contains(at) &&
-		(r.isWell(s) || r.isDiskBound(s)) && r.hasSpaceForSplit(s)
+		p.saturation.isSettled(s, r) && (r.areFit(s.Nodes) || r.isDiskBound(s)) &&
+		r.hasSpaceForSplit(s)
 }
 
 // hasSpaceForSplit reports whether all nodes of a shard have room for a split: it

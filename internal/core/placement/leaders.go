@@ -27,7 +27,7 @@ func (p *plan) spreadLeaders() {
 		cost: map[kv.NodeID]int64{},
 	}
 	for id := range p.reports.reached {
-		l.given[id] = !p.reports.takesLeaders(id) || id == p.planner.saturation.suspect
+		l.given[id] = !p.planner.saturation.takesLeaders(id, p.reports)
 	}
 	p.all(l.relieve)
 	l.followed = p.followClients(&l.led)
@@ -63,7 +63,7 @@ func (l *leaderMoves) relieve(s *Shard) {
 }
 
 func (l *leaderMoves) mayChange(s *Shard) bool {
-	return !l.moved[s.ID] && l.reports.isSettled(s) && !l.awaitsMerge(s)
+	return !l.moved[s.ID] && l.planner.saturation.isSettled(s, l.reports) && !l.awaitsMerge(s)
 }
 
 func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
@@ -127,7 +127,7 @@ func (l *leaderMoves) findChain(
 	for queue := []kv.NodeID{from}; len(queue) > 0; queue = queue[1:] {
 		for _, s := range movable[queue[0]] {
 			for _, to := range s.Nodes[1:] {
-				if _, searched := reachedBy[to]; searched || !l.reports.takesLeaders(to) {
+				if _, searched := reachedBy[to]; searched || l.given[to] {
 					continue
 				}
 				reachedBy[to], queue = s, append(queue, to)

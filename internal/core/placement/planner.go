@@ -336,7 +336,7 @@ func (p *plan) spreadShard(s *Shard) {
 		}
 		before := p.sharing(s, from)
 		may := before > 0 || p.shares.evensSize(s.ID, from, p.targets[0])
-		if p.moved[s.ID] || !may || !p.reports.isSettled(s) || p.awaitsMerge(s) {
+		if p.moved[s.ID] || !may || !p.mayLeave(s, from) || p.awaitsMerge(s) {
 			continue
 		}
 		p.move(s, from, func(to kv.NodeID) bool {
@@ -346,6 +346,12 @@ func (p *plan) spreadShard(s *Shard) {
 			return (after < before || after == before && evens) && p.staysRoomy(to, s)
 		})
 	}
+}
+
+// mayLeave reports whether a replica may move for balance: the others must all keep up.
+func (p *plan) mayLeave(s *Shard, from kv.NodeID) bool {
+	return p.reports.isSettled(s) ||
+		slices.Contains(p.planner.saturation.starved, from) && p.reports.isSettledBut(s, from)
 }
 
 // sharing counts the other nodes of a shard in a node's zone.

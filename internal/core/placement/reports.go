@@ -117,13 +117,13 @@ func (r *Reports) works(node kv.NodeID, shard kv.ShardID) bool {
 
 // isSettled reports whether a shard has its replicas on the nodes of the map, and all
 // of them vote and answer. A shard that is being split is not settled.
-func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s, 0) }
+func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s) }
 
-// isSettledBut is isSettled, except that one node need not answer.
-func (r *Reports) isSettledBut(s *Shard, node kv.NodeID) bool {
+// isSettledBut is isSettled, except that some nodes need not answer.
+func (r *Reports) isSettledBut(s *Shard, nodes ...kv.NodeID) bool {
 	isSilent := func(rep kv.ReplicaStatus) bool {
 		// A new leader takes a while to find a replica silent.
-		return (rep.Silent || !r.works(rep.Node, s.ID)) && rep.Node != node
+		return (rep.Silent || !r.works(rep.Node, s.ID)) && !slices.Contains(nodes, rep.Node)
 	}
 	return r.isPlaced(s) && !slices.ContainsFunc(r.leaders[s.ID].Replicas, isSilent)
 }

@@ -29,6 +29,9 @@ type saturation struct {
 	// leader is saturated too.
 	suspect     kv.NodeID
 	suspectedAt wire.Instant
+	// starved has the nodes whose replica of a saturated shard lags. The leader's link may leave
+	// them nothing to catch up with until the load is spread, so that does not wait for them.
+	starved []kv.NodeID
 	// changedAt is when the map had its last change, or replicas last moved.
 	changedAt wire.Instant
 	version   uint64
@@ -83,7 +86,7 @@ func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
 	}
 	before := z.shards
 	z.at, z.waits, z.shards = now, r.waits(m, z.suspect), map[kv.ShardID]*saturated{}
-	z.led, z.total = map[kv.NodeID]int64{}, 0
+	z.led, z.total, z.starved = map[kv.NodeID]int64{}, 0, nil
 	queued := map[kv.NodeID]float64{}
 	for s := range m.DataShards {
 		if w := z.waits[s.ID]; w.isGeneral() {
@@ -107,6 +110,11 @@ func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
 		if z.isSteady(s) {
 			z.leaders[leader], z.steadyAt = true, now
 		}
+		for _, id := range s.Nodes {
+			if r.isFit(id) && r.found.Lags(id, s.ID) {
+				z.starved = append(z.starved, id)
+			}
+		}
 	}
 	if len(z.leaders) > 1 || now-z.suspectedAt > suspectPause {
 		z.suspect = 0
@@ -116,6 +124,15 @@ func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
 func (z *saturation) isSteady(s *Shard) bool {
 	known := z.shards[s.ID]
 	return known != nil && z.at-known.since >= steadyAfter
+}
+
+// isSettled is Reports.isSettled, except for starved nodes. These are silent in the shards whose
+// split they have yet to apply.
+func (z *saturation) isSettled(s *Shard, r *Reports) bool { return r.isSettledBut(s, z.starved...) }
+
+// takesLeaders is Reports.takesLeaders for a node that is neither suspect nor starved.
+func (z *saturation) takesLeaders(node kv.NodeID, r *Reports) bool {
+	return r.takesLeaders(node) && node != z.suspect && !slices.Contains(z.starved, node)
 }
 
 // capacity returns the highest cost that a saturated leader's node has, 0 if there is none.
@@ -168,7 +185,7 @@ func (z *saturation) mayBeSlow(s *Shard, r *Reports) bool {
 func (z *saturation) nextLeader(s *Shard, r *Reports) (next kv.NodeID) {
 	var least uint64
 	for _, rep := range r.leaders[s.ID].Replicas {
-		if rep.Node != z.shards[s.ID].leader && rep.Node != z.suspect && r.takesLeaders(rep.Node) &&
+		if rep.Node != z.shards[s.ID].leader && z.takesLeaders(rep.Node, r) &&
 			slices.Contains(s.Nodes, rep.Node) && (next == 0 || rep.Lag < least) {
 			next, least = rep.Node, rep.Lag
 		}
@@ -182,7 +199,7 @@ func (p *plan) tryOtherLeader() {
 	z := &p.planner.saturation
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		if !z.isSteady(s) || p.moved[s.ID] || !p.reports.isSettled(s) || p.awaitsMerge(s) ||
+		if !z.isSteady(s) || p.moved[s.ID] || !z.isSettled(s, p.reports) || p.awaitsMerge(s) ||
 			!z.hasRoomElsewhere(s, &p.Map, p.reports) || !z.mayBeSlow(s, p.reports) {
 			continue
 		}
@@ -202,7 +219,7 @@ func (p *plan) tryOtherLeader() {
 func (p *Planner) mostSaturated(m *Map, r *Reports) (grown *Growth) {
 	z := &p.saturation
 	if z.splitsFurther() && len(m.Shards) > 1 {
-		return z.nextFurther(m, r)
+		return p.nextFurther(m, r)
 	}
 	for i := range m.Shards {
 		s := &m.Shards[i]
@@ -210,7 +227,7 @@ func (p *Planner) mostSaturated(m *Map, r *Reports) (grown *Growth) {
 			continue
 		}
 		cost, w := z.cost(s.ID, r), z.waits[s.ID]
-		if r.canSplit(s, z.middleOf(s)) && z.at >= p.loads.of(s).splitAfter &&
+		if p.canSplit(s, z.middleOf(s), r) && z.at >= p.loads.of(s).splitAfter &&
 			(grown == nil || cost > grown.Load) {
 			grown = &Growth{Shard: s.ID, Load: cost, Latency: w.latency(), At: z.middleOf(s)}
 		}
@@ -231,11 +248,12 @@ func (z *saturation) planFurther(first *Growth, r *Reports) {
 func (z *saturation) splitsFurther() bool { return len(z.further) > 0 && z.at < z.furtherUntil }
 
 // nextFurther returns the next of the further splits, nil while its shard is not ready.
-func (z *saturation) nextFurther(m *Map, r *Reports) *Growth {
+func (p *Planner) nextFurther(m *Map, r *Reports) *Growth {
+	z := &p.saturation
 	z.further = slices.DeleteFunc(z.further, func(g Growth) bool {
 		return bytes.Equal(m.Locate(g.At).Range.Start, g.At)
 	})
-	if len(z.further) == 0 || !r.canSplit(m.Locate(z.further[0].At), z.further[0].At) {
+	if len(z.further) == 0 || !p.canSplit(m.Locate(z.further[0].At), z.further[0].At, r) {
 		return nil
 	}
 	next := z.further[0]

@@ -247,6 +247,34 @@ func TestSlowLeaderHandsOverToTheFollowerThatKeepsUp(t *testing.T) {
 	}
 }
 
+// The leader's link leaves node 3 behind for as long as it is saturated. That node does not know
+// the new shards, and so is silent in them.
+func TestShardWithAStarvedReplicaSpreads(t *testing.T) {
+	w, lags := newSaturable(t, 9, 700), true
+	w.change = func(answers []kv.StatusAnswer) {
+		first := &w.m.Shards[0]
+		if lags = lags && slices.Contains(first.Nodes, 3) && w.use(first.Nodes[0]) > 1; !lags {
+			return
+		}
+		answers[2].Status.Findings = []kv.Finding{
+			{Kind: health.ReplicaLags, Node: 3, Shard: &first.ID, Severity: kv.SeverityFailed},
+		}
+		for _, st := range answers[0].Status.Shards[1:] {
+			if st.Leader == 3 {
+				t.Fatalf("the starved node leads shard %v", st.ID)
+			}
+			for i := range st.Replicas {
+				st.Replicas[i].Silent = st.Replicas[i].Node == 3 && st.ID != first.ID
+			}
+		}
+	}
+	w.run(5 * time.Minute)
+	w.mustHave(9, "")
+	if _, leaders := w.shares(); slices.Max(leaders) != 1 {
+		t.Errorf("the nodes lead %v", leaders)
+	}
+}
+
 // Under this load the disks of the first three nodes are slow.
 func TestShardThatSaturatesItsDisksSpreads(t *testing.T) {
 	w := newSaturable(t, 6, 300)
