@@ -24,6 +24,8 @@ type Result struct {
 	ClientCPU time.Duration // user and system time of this process
 	// Timeouts and other Failures are counted with Shape.CountsFailures.
 	Timeouts, Failures atomic.Int64
+	// LastFailure is the error of the last of them.
+	LastFailure atomic.Pointer[error]
 }
 
 // countFailure counts a failed call. It reports false for other errors, such as a wrong answer.
@@ -85,6 +87,7 @@ func (c *Client) caller(w *Workload, result *Result) func(context.Context, loadg
 		answer, err := c.call(ctx, call.Client, &request)
 		if err != nil {
 			if c.shape.CountsFailures && result.countFailure(err) {
+				result.LastFailure.Store(&err)
 				return nil
 			}
 			return err

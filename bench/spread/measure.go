@@ -118,6 +118,9 @@ func (g *growth) load(ctx context.Context, endpoints []string, isOver func() boo
 		}
 		fmt.Printf("%4.0f s  %d nodes  %2d shards  %5.0f/s  p99 %5d ms  %d failed\n", s.at.Seconds(),
 			s.nodes, s.shards, s.perSecond, s.p99.Milliseconds(), s.failures)
+		if last := result.LastFailure.Load(); last != nil {
+			fmt.Println("        the last with:", *last)
+		}
 		g.samples = append(g.samples, s)
 	}
 	return nil
