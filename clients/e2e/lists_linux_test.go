@@ -90,6 +90,9 @@ var unrunnable = list{
 var alone = []string{
 	"e2e.TestCtlV3AuthCertCNWithWithConcurrentOperation",
 	"e2e.TestEtcdHealthyWithTinySnapshotCatchupEntries",
+	// These send a signal to etcdctl, and expect the end of its watch in the very next scrape.
+	"e2e.TestV3MetricsInsecure",
+	"e2e.TestV3MetricsSecure",
 	"e2e.TestWatchDelayForEvent",
 	"e2e.TestWatchDelayForManualProgressNotification",
 	"e2e.TestWatchDelayForPeriodicProgressNotification",
