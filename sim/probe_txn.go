@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -24,6 +25,10 @@ type txnSight struct {
 	decidedAt, commitAskedAt Time
 	// batch tells that it has writes at several revisions.
 	batch bool
+	// released has the shards at which its abort has arrived. overtakenAt is when a prepare last
+	// arrived at one of them.
+	released    []kv.ShardID
+	overtakenAt Time
 }
 
 func (p *probe) txn(id wire.TxnID) *txnSight {
@@ -67,11 +72,12 @@ func (t *txnSight) decide(by kv.NodeID, now Time) {
 	t.decided, t.decider = true, by
 }
 
-// lastFailedCommit returns the time of the last request for a commit that has not happened.
-func (p *probe) lastFailedCommit() (last Time) {
+// lastOrphan returns when locks were last left without a coordinator, although no node failed: by a
+// request for a commit that has not happened, or by a prepare that its abort has overtaken.
+func (p *probe) lastOrphan() (last Time) {
 	for _, t := range p.txns {
 		if !t.decided {
-			last = max(last, t.commitAskedAt)
+			last = max(last, t.commitAskedAt, t.overtakenAt)
 		}
 	}
 	return last
@@ -83,6 +89,8 @@ func (p *probe) tookRequest(n *node, _ kv.NodeID, r *wire.Request) {
 	case r.Prepare != nil && len(r.Prepare.Locks) > 0:
 		if t := p.txns[r.Prepare.Txn]; t != nil && t.over {
 			p.reached(LatePrepare)
+		} else if t != nil && slices.Contains(t.released, r.Shard) {
+			t.overtakenAt = p.c.now
 		}
 		if p.hasLearner(n, r.Shard) {
 			p.reached(LearnerDuringPrepare)
@@ -93,6 +101,10 @@ func (p *probe) tookRequest(n *node, _ kv.NodeID, r *wire.Request) {
 				p.reached(UntoldForLong)
 			}
 			t.told = true
+		}
+	case r.Resolve != nil:
+		if t := p.txns[r.Resolve.Txn]; t != nil {
+			t.released = append(t.released, r.Shard)
 		}
 	}
 }

@@ -197,14 +197,14 @@ func (c *cluster) clearingTime() Time {
 	return 0
 }
 
-// checkLocks checks that all locks are released in time. A transaction can lose its coordinator
-// after the faults too: its deadline passes while it asks for the commit.
+// checkLocks checks that all locks are released in time. They can lose their coordinator after the
+// faults too: see lastOrphan.
 func (c *finalChecks) checkLocks() {
 	limit := Time(c.cfg.stretch(orphanedMax))
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
 		case c.now < c.root.history.Healed+limit+c.clearingTime():
-		case c.now < c.probe.lastFailedCommit()+limit:
+		case c.now < c.probe.lastOrphan()+limit:
 		case !c.ready():
 			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
 		default:
