@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -106,15 +105,12 @@ func newLeaseGrant() *cobra.Command {
 
 // parseTTL parses a number of seconds or a duration, which is rounded up.
 func parseTTL(text string) (int64, error) {
-	if n, err := notation.Whole(text); err == nil && n > 0 {
-		return n, nil
-	}
-	d, err := notation.Duration(text)
-	if err != nil || d <= 0 {
+	seconds, err := notation.TTL(text)
+	if err != nil {
 		return 0, term.Usagef("TTL is %q, it must be a number of seconds from 1 to %d, "+
 			"or a duration like 5m", text, kv.LeaseTTLMax)
 	}
-	return int64((d-1)/time.Second) + 1, nil
+	return seconds, nil
 }
 
 func (c *leaseCommand) grant(cmd *cobra.Command, req kv.LeaseGrantRequest) error {
