@@ -92,7 +92,7 @@ func (c *Client) doJSON(ctx context.Context, call *call, result any) error {
 func (c *Client) eachEndpoint(
 	ctx context.Context, attempt func(to *url.URL) (answered bool, err error),
 ) error {
-	first := int(c.current.Load())
+	first := c.firstToAsk(ctx)
 	var failed error
 	for i := range c.endpoints {
 		at := (first + i) % len(c.endpoints)
@@ -100,7 +100,7 @@ func (c *Client) eachEndpoint(
 		answered, err := attempt(c.endpoints[at])
 		var next *tryNextError
 		if !errors.As(err, &next) {
-			if !answered {
+			if c.noteAnswer(answered); !answered {
 				at++ // the next call asks another
 			}
 			c.current.Store(int32(at % len(c.endpoints)))

@@ -52,6 +52,9 @@ type Options struct {
 	User, Password string
 	// Tenant is the tenant in which root acts, if it is not empty.
 	Tenant string
+	// Patience, unless 0, makes a call first find an endpoint that answers, if none has in that
+	// time. Each has that long before the next one is asked too.
+	Patience time.Duration
 }
 
 // Client is a kv.Store over HTTP. It is safe for concurrent use.
@@ -62,6 +65,9 @@ type Client struct {
 	own *http.Transport
 	// current is the index of the endpoint that worked last, asked of the one that was tried last.
 	current, asked atomic.Int32
+	// answeredAt is when the current endpoint has last answered, nil if it has not.
+	answeredAt atomic.Pointer[time.Time]
+	patience   time.Duration
 	// user is nil if the client does not sign in.
 	user   *url.Userinfo
 	tenant string
@@ -74,7 +80,7 @@ func New(opts Options) (*Client, error) {
 	if len(opts.Endpoints) == 0 {
 		return nil, kv.Invalid("endpoints: there are none, one is needed")
 	}
-	c := &Client{transport: opts.Transport, tenant: opts.Tenant}
+	c := &Client{transport: opts.Transport, tenant: opts.Tenant, patience: opts.Patience}
 	if opts.User != "" {
 		c.user = url.UserPassword(opts.User, opts.Password)
 	}
