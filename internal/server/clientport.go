@@ -123,7 +123,7 @@ func newClientServer(
 	// The gateway itself uses the node only for health checks, which need no
 	// authentication.
 	s.gateway, err = gateway.New(gateway.Options{
-		Server: s.grpc, Store: behind, Maintainer: behind,
+		Server: s.grpc, Store: behind, Maintainer: behind, APIOrigins: c.Sites.APIOrigins,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
 		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
 		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway, Ledger: ledger,

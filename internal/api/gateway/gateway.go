@@ -62,8 +62,9 @@ type Options struct {
 	// Hostnames are names that local browsers may use for this machine, in addition to
 	// those in its hosts file.
 	Hostnames []string
-	// Origins are other sites whose pages may call etcd's API.
-	Origins []string
+	// Origins are other sites whose pages may call etcd's API; those of APIOrigins may also call
+	// /v1.
+	Origins, APIOrigins []string
 	// Limits bound the JSON of a message; zero is kv.DefaultLimits.
 	Limits kv.Limits
 	// Registry, if not nil, gets the metrics of health checks.
@@ -80,6 +81,7 @@ type Gateway struct {
 	next          http.Handler
 	browserPolicy *browserPolicy
 	origins       []string
+	apiOrigins    []string
 	// services are the routes below /v3/, probes the others.
 	services   *websockets
 	probes     map[string]http.Handler
@@ -108,6 +110,7 @@ func New(opts Options) (*Gateway, error) {
 		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
 		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
 		claimConn: opts.ClaimConn, noServices: opts.NoServices, memory: memory{opts.Ledger},
+		apiOrigins: opts.APIOrigins,
 	}, nil
 }
 

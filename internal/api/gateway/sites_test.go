@@ -11,12 +11,15 @@ func TestListedSites(t *testing.T) {
 	handler := OnlyHosts([]string{"node"}, &Gateway{
 		next: ok, probes: map[string]http.Handler{"/version": ok},
 		browserPolicy: newBrowserPolicy(nil), origins: []string{"http://app"},
+		apiOrigins: []string{"http://own"},
 	})
 	for request, want := range map[[3]string]int{
 		{"OPTIONS", "http://node:1/v3/kv/put", "http://app"}: http.StatusOK,
 		{"POST", "http://node:1/version", "http://app"}:      http.StatusOK,
 		{"POST", "http://node:1/version", "http://other"}:    http.StatusForbidden,
 		{"POST", "http://node:1/v1/txn", "http://app"}:       http.StatusForbidden,
+		{"POST", "http://node:1/v1/txn", "http://own"}:       http.StatusOK,
+		{"POST", "http://node:1/write/a/b", "http://own"}:    http.StatusForbidden,
 		{"GET", "http://other:1/version", ""}:                http.StatusMisdirectedRequest,
 	} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(request[0], request[1], nil)

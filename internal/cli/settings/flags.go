@@ -94,6 +94,8 @@ func (f flags) addresses() {
 		"host:port where the other nodes reach it, else its address\nin --initial-cluster")
 	f.add(&f.c.Metrics, "metrics", "host:port, or several, for metrics and health checks only;\n"+
 		"without TLS unless it begins with https://")
+	f.add(&f.c.Sites.APIOrigins, "cors-origins",
+		"sites whose pages may call the node from a browser, such as\nhttps://app.example.com")
 }
 
 func (f flags) tls() {

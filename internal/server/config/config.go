@@ -143,8 +143,8 @@ type EtcdTLS struct {
 	SelfSignedYears                         uint64
 }
 
-// Sites has etcd's --cors and --host-whitelist.
-type Sites struct{ Origins, Hosts []string }
+// Sites has etcd's --cors and --host-whitelist, and --cors-origins.
+type Sites struct{ Origins, Hosts, APIOrigins []string }
 
 // Default returns the settings of a single node on loopback. Those of etcd's API are etcd's.
 func Default() Config {

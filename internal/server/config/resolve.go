@@ -113,7 +113,7 @@ func (c Config) Resolve() (*Resolved, error) {
 		out.Node.Cluster = r.cluster(listed != "")
 		out.Node.Cluster.PeerFromMembers = c.AdvertisePeer == "" && listed != ""
 	}
-	out.Source = r.source()
+	out.Source, out.Sites.APIOrigins = r.source(), r.origins()
 	r.checkPlacement()
 	if len(r.errs) == zeros { // the node would repeat any other error
 		r.add(out.Node.Validate())
