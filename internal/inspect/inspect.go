@@ -1,5 +1,6 @@
 // Package inspect works on the stored versions of keys: it adds up their sizes, lists their
-// history, and undoes a revision. The HTTP API calls it, from any goroutine.
+// history, and undoes revisions. The HTTP API calls it, from any goroutine. The command line undoes
+// what is compacted, as a SavedSpan.
 //
 //	shard leaders ──pages of versions──> job.scan ──> Usage, History, Undo ──> kv.Store
 //
@@ -8,8 +9,8 @@
 //  1. A job lists only keys that its caller may read. Values are read and written through the
 //     store, with the caller's permissions.
 //  2. A job asks for one page at a time, which takes its shard one time slice.
-//  3. Memory depends on the length of the report, not on the number of keys.
-//  4. Nothing is stored about a job. After any failure it can run again.
+//  3. In a node, memory depends on the length of the report, not on the number of keys.
+//  4. A job needs nothing that an earlier one has stored. After any failure it can run again.
 package inspect
 
 import (

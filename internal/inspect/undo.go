@@ -8,20 +8,40 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// UndoRequest asks to restore those of Keys that Revision changed.
+// UndoRequest asks to restore the keys that a span of revisions has changed.
 type UndoRequest struct {
-	Keys     kv.Range
-	Revision kv.Revision
-	DryRun   bool
+	// A key must be in Keys, and fit Match.
+	Keys  kv.Range
+	Match Patterns
+	// The span is from Revision to Last, with both. Last is 0 for Revision alone, and
+	// kv.RevisionMax for the current one.
+	Revision, Last kv.Revision
+	DryRun         bool
 	// DropLeases restores a key whose lease has ended, without a lease.
 	DropLeases bool
 	// Limit is how many keys of each action the report names.
 	Limit int
+}
+
+// Range returns a range that has all keys of the request.
+func (r *UndoRequest) Range() kv.Range { return r.Match.narrow(r.Keys) }
+
+// endAt sets the span's last revision, given the current one. An open span may be empty.
+func (r *UndoRequest) endAt(current kv.Revision) error {
+	r.Last = cmp.Or(r.Last, r.Revision)
+	named := r.Last
+	if r.Last == kv.RevisionMax {
+		named, r.Last = r.Revision-1, current
+	}
+	if named > current {
+		return kv.Because(kv.ErrFutureRevision, "revision %d does not exist yet; "+
+			"the current revision is %d", int64(max(named, r.Revision)), int64(current))
+	}
+	return nil
 }
 
 const (
@@ -31,45 +51,79 @@ const (
 	batchesMax = 8
 )
 
-// Undo gives each key that a revision changed its state from before, unless it was written since.
+// Undo gives each key that a span changed its state from before, unless it was written since.
 // The transaction that writes a key also checks that. An earlier Undo's writes are such later
-// writes, so a second call does what the first has left.
+// writes, so a second call does what the first has left. If the caller lacks the right to one
+// of the writes, it makes none.
 //
 // It returns kv.ErrCompacted, kv.ErrFutureRevision and the errors of the store. Some keys may be
 // restored then.
 func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*kvjson.Undo, error) {
-	u := &undoJob{
-		req: req, progress: p, batchKeys: min(in.Limits.OpsMax, batchKeysMax),
-		counts: map[kvjson.UndoAction]int64{}, named: map[kvjson.UndoAction][]undoKey{},
-	}
+	u := &undoJob{req: req, store: in.Store, limits: in.Limits, progress: p}
 	call := "Undo"
 	if req.DryRun {
 		call = "UndoPreview"
 	}
-	err := in.run(ctx, call, req.Keys, func(j *job) error {
-		if u.job = j; j.readable.Across != nil { // the revision may be that of either
+	err := in.run(ctx, call, req.Range(), func(j *job) error {
+		if j.readable.Across != nil { // the revision may be that of either
 			return j.readable.Across
 		}
-		return u.undoAll(ctx)
+		if err := u.req.endAt(j.scope.Revision); err != nil {
+			return err
+		}
+		u.scope, u.source, u.undos = j.scope, &storedSpan{j, &u.req}, &undoRecord{store: j.Cluster}
+		return u.run(ctx, in.Users != nil && !in.Users.Open())
 	})
 	if errors.Is(err, kv.ErrCompacted) {
 		err = kv.Because(err, "the keys from before revision %d have been compacted; "+
-			"miruvor import brings them back from a backup", int64(req.Revision))
+			"miruvor undo reads them from the backups", int64(req.Revision))
 	}
-	if err != nil && u.written.Get() != 0 {
-		err = kv.Because(err, "the revision is undone in part: %v", err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return u.report(), nil
+	return u.result(err)
 }
 
+// undoSource tells what a span has changed.
+type undoSource interface {
+	// changed visits each of these keys once.
+	changed(ctx context.Context, visit func(undoKey) error) error
+	// before returns those of the keys that existed before the span.
+	before(ctx context.Context, keys []undoKey) (pairs, error)
+}
+
+// pairs has keys by their names.
+type pairs map[string]*kv.KeyValue
+
+// undoKey is a key that the span has changed.
+type undoKey struct {
+	key []byte
+	// newest is the revision of its last write when it was listed, 0 for a deletion that is
+	// compacted. isDeleted is true if that write is known to be a deletion.
+	newest    kv.Revision
+	isDeleted bool
+	// isOvertaken means that it was written after it was listed.
+	isOvertaken bool
+	action      kvjson.UndoAction
+}
+
+// pass says what is done with the transactions of an undo.
+type pass uint8
+
+const (
+	planning pass = iota
+	checkingRights
+	writing
+)
+
 type undoJob struct {
-	*job
-	req       UndoRequest
-	progress  *Progress
-	batchKeys int
+	req      UndoRequest
+	scope    kvjson.Scope
+	store    kv.Store
+	limits   kv.Limits
+	source   undoSource
+	progress *Progress
+	// undos is nil outside a node.
+	undos *undoRecord
+
+	pass pass
 	// written is the revision of the last write.
 	written kv.Highest
 	counts  map[kvjson.UndoAction]int64
@@ -77,38 +131,30 @@ type undoJob struct {
 	named map[kvjson.UndoAction][]undoKey
 }
 
-// undoKey is a write of the undone revision. Newest is 0 if the key was written after it was
-// listed.
-type undoKey struct {
-	wire.Version
-	action kvjson.UndoAction
+func (u *undoJob) run(ctx context.Context, needsRights bool) error {
+	if u.req.DryRun {
+		return u.runPass(ctx, planning)
+	}
+	if needsRights {
+		if err := u.runPass(ctx, checkingRights); err != nil {
+			return err
+		}
+	}
+	return u.runPass(ctx, writing)
 }
 
-func (k *undoKey) isWrittenLater() bool { return k.Newest != k.Revision }
+func (u *undoJob) batchKeys() int { return min(u.limits.OpsMax, batchKeysMax) }
 
-func (u *undoJob) undoAll(ctx context.Context) error {
-	rev := u.req.Revision
-	if rev > u.scope.Revision {
-		return kv.Because(kv.ErrFutureRevision, "revision %d does not exist yet; "+
-			"the current revision is %d", int64(rev), int64(u.scope.Revision))
-	}
-	req := wire.ListVersions{
-		ByRevision: true, Before: wire.EventPosition{Revision: rev + 1}, Oldest: rev,
-	}
+func (u *undoJob) runPass(ctx context.Context, p pass) error {
+	u.pass, u.counts, u.named = p, map[kvjson.UndoAction]int64{}, map[kvjson.UndoAction][]undoKey{}
+	u.progress.Done.Store(0)
 	var round []undoKey
-	err := u.scan(ctx, &req, func(versions []wire.Version) error {
-		if rev <= u.floor {
-			return kv.ErrCompacted
+	err := u.source.changed(ctx, func(k undoKey) error {
+		if round = append(round, k); len(round) < batchesMax*u.batchKeys() {
+			return nil
 		}
-		for _, v := range versions {
-			if round = append(round, undoKey{Version: v}); len(round) == batchesMax*u.batchKeys {
-				if err := u.undoRound(ctx, round); err != nil {
-					return err
-				}
-				round = round[:0]
-			}
-		}
-		return nil
+		defer func() { round = round[:0] }()
+		return u.undoRound(ctx, round)
 	})
 	if err != nil {
 		return err
@@ -121,12 +167,13 @@ func (u *undoJob) undoRound(ctx context.Context, keys []undoKey) error {
 	slices.SortFunc(keys, byKey)
 	var running sync.WaitGroup
 	var errs [batchesMax]error
-	for i, batch := range slices.Collect(slices.Chunk(keys, u.batchKeys)) {
+	for i, batch := range slices.Collect(slices.Chunk(keys, u.batchKeys())) {
 		running.Go(func() { errs[i] = u.undoBatch(ctx, batch) })
 	}
 	running.Wait()
+	u.undos.save(ctx)
 	for _, k := range keys {
-		k.Key = bytes.Clone(k.Key) // or it would keep its page in memory
+		k.key = bytes.Clone(k.key) // or it would keep its page in memory
 		u.counts[k.action]++
 		u.named[k.action] = append(u.named[k.action], k)
 	}
@@ -138,20 +185,36 @@ func (u *undoJob) undoRound(ctx context.Context, keys []undoKey) error {
 	return cmp.Or(errs[:]...)
 }
 
-func byKey(a, b undoKey) int { return bytes.Compare(a.Key, b.Key) }
+func byKey(a, b undoKey) int { return bytes.Compare(a.key, b.key) }
+
+// result returns the report, or says how far the job got before an error.
+func (u *undoJob) result(err error) (*kvjson.Undo, error) {
+	switch {
+	case err == nil:
+		return u.report(), nil
+	case u.written.Get() != 0:
+		err = kv.Because(err, "the revision is undone in part: %v", err)
+	case u.pass == checkingRights && errors.Is(err, kv.ErrPermissionDenied):
+		err = kv.Because(err, "%v; nothing was changed", err)
+	}
+	return nil, err
+}
 
 func (u *undoJob) report() *kvjson.Undo {
 	r := &kvjson.Undo{
 		Scope: u.scope, Undoes: u.req.Revision, DryRun: u.req.DryRun,
 		Counts: map[kvjson.UndoAction]int64{}, Keys: []kvjson.UndoKey{},
 	}
-	r.Revision = max(r.Revision, u.written.Get())
+	if r.Revision = max(r.Revision, u.written.Get()); u.req.Last != u.req.Revision {
+		r.Last = u.req.Last
+	}
 	for _, action := range kvjson.UndoActions {
 		r.Counts[action] = u.counts[action]
 		for _, k := range u.named[action] {
 			out := kvjson.UndoKey{Action: action}
-			if out.Key, out.KeyBase64 = kvjson.Split(k.Key); k.isWrittenLater() {
-				out.WrittenAt = k.Newest
+			out.Key, out.KeyBase64 = kvjson.Split(k.key)
+			if k.newest > u.req.Last && !k.isOvertaken && !action.Writes() {
+				out.WrittenAt = k.newest
 			}
 			r.Keys = append(r.Keys, out)
 		}

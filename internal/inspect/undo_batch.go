@@ -16,7 +16,8 @@ var errWrittenMeanwhile = errors.New("a key was written after it was listed")
 // that, it bisects.
 func (u *undoJob) undoBatch(ctx context.Context, keys []undoKey) error {
 	err := u.try(ctx, keys)
-	isLarge, lacksLease := errors.Is(err, kv.ErrTooLarge), errors.Is(err, kv.ErrLeaseNotFound)
+	isLarge := errors.Is(err, kv.ErrTooLarge) || errors.Is(err, kv.ErrTooManyOps)
+	lacksLease := errors.Is(err, kv.ErrLeaseNotFound)
 	switch {
 	case !isLarge && !lacksLease && !errors.Is(err, errWrittenMeanwhile):
 		return err
@@ -30,7 +31,7 @@ func (u *undoJob) undoBatch(ctx context.Context, keys []undoKey) error {
 	case lacksLease:
 		keys[0].action = kvjson.UndoLeaseEnded
 	default:
-		keys[0].Newest = 0
+		keys[0].isOvertaken = true
 		return u.try(ctx, keys)
 	}
 	return nil
@@ -41,10 +42,13 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 	if err != nil || len(txn.Success) == 0 {
 		return err
 	}
-	if err := u.Limits.CheckTxn(&txn); err != nil || u.req.DryRun {
+	if err := u.limits.CheckTxn(&txn); err != nil || u.pass == planning {
 		return err
 	}
-	resp, err := retry(ctx, u.Store.Txn, txn) // its compares make it idempotent
+	if u.pass == checkingRights {
+		return u.checkRights(ctx, txn.Success)
+	}
+	resp, err := retry(ctx, u.store.Txn, txn) // its compares make it idempotent
 	if err != nil {
 		return err
 	}
@@ -52,77 +56,119 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 		return errWrittenMeanwhile
 	}
 	u.written.Raise(resp.Revision)
+	u.undos.add(resp.Revision)
 	return nil
+}
+
+// checkRights sends writes in the branch that is not taken. A transaction needs the rights to both.
+func (u *undoJob) checkRights(ctx context.Context, writes []kv.Op) error {
+	for _, op := range writes {
+		if op.Put != nil {
+			op.Put.Value = nil
+		}
+	}
+	_, err := retry(ctx, u.store.Txn, kv.TxnRequest{Failure: writes})
+	return err
+}
+
+// states are those of a batch's keys. A key that is missing has none.
+type states struct {
+	before, current pairs
+	// atEnd is as of the span's last revision. It is read only for the keys in undone, whose last
+	// write is later, and that of an undo.
+	atEnd  pairs
+	undone map[string]bool
+	ended  map[kv.LeaseID]bool
+}
+
+func (u *undoJob) statesOf(ctx context.Context, keys []undoKey) (s states, err error) {
+	if s.before, err = u.source.before(ctx, keys); err != nil {
+		return s, err
+	}
+	isMissing := func(k undoKey) bool { return k.isDeleted && !k.isOvertaken }
+	s.current, err = read(ctx, u.store, slices.DeleteFunc(slices.Clone(keys), isMissing), 0)
+	if err != nil {
+		return s, err
+	}
+	var undone []undoKey
+	s.undone = map[string]bool{}
+	for _, k := range keys {
+		if k.newest > u.req.Last && !k.isOvertaken && u.undos.has(ctx, k.newest) {
+			undone, s.undone[string(k.key)] = append(undone, k), true
+		}
+	}
+	if s.atEnd, err = read(ctx, u.store, undone, u.req.Last); err != nil {
+		return s, err
+	}
+	s.ended, err = u.endedLeases(ctx, s.before)
+	return s, err
 }
 
 // plan sets the actions of keys, and returns their transaction.
 func (u *undoJob) plan(ctx context.Context, keys []undoKey) (txn kv.TxnRequest, _ error) {
-	before, err := u.read(ctx, keys, u.req.Revision-1)
+	s, err := u.statesOf(ctx, keys)
 	if err != nil {
 		return txn, err
 	}
-	later := slices.DeleteFunc(slices.Clone(keys), func(k undoKey) bool {
-		return !k.isWrittenLater()
-	})
-	current, err := u.read(ctx, later, 0)
-	if err != nil {
-		return txn, err
-	}
-	ended, err := u.endedLeases(ctx, before)
 	for i := range keys {
 		k := &keys[i]
-		old := before[string(k.Key)]
-		if old != nil && ended[old.Lease] && u.req.DropLeases {
-			old.Lease = 0
+		old, current := s.before[string(k.key)], s.current[string(k.key)]
+		if old != nil && s.ended[old.Lease] && u.req.DropLeases {
+			old = &kv.KeyValue{Value: old.Value}
 		}
-		if k.action = k.decide(old, current[string(k.Key)], ended); !k.action.Writes() {
+		// Later writes don't count if an undo has taken them all back.
+		isBack := s.undone[string(k.key)] && haveSameValue(s.atEnd[string(k.key)], current)
+		isLater := k.isOvertaken || k.newest > u.req.Last && !isBack
+		if k.action = decide(old, current, isLater, s.ended); !k.action.Writes() {
 			continue
 		}
-		op := kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(k.Key)}}
+		op := kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(k.key)}}
 		if old != nil {
-			op = kv.Op{Put: &kv.PutRequest{Key: k.Key, Value: old.Value, Lease: old.Lease}}
+			op = kv.Op{Put: &kv.PutRequest{Key: k.key, Value: old.Value, Lease: old.Lease}}
 		}
 		txn.Success = append(txn.Success, op)
 		txn.Compares = append(txn.Compares, kv.Compare{
-			Key: k.Key, Target: kv.CompareMod, Number: int64(k.Revision), Tombstone: k.Deleted,
+			Key: k.key, Target: kv.CompareMod, Number: int64(k.newest),
+			Tombstone: current == nil && k.newest != 0,
 		})
 	}
-	return txn, err
+	return txn, nil
 }
 
-// decide returns a key's action, given its state before the revision and, if it was written later,
-// its current one. A missing key is nil.
-func (k *undoKey) decide(old, current *kv.KeyValue, ended map[kv.LeaseID]bool) kvjson.UndoAction {
-	isSame := old == current ||
-		old != nil && current != nil && bytes.Equal(old.Value, current.Value)
-	switch {
-	case k.isWrittenLater() && isSame:
+// decide returns a key's action, given its state before the span and now. A missing key is nil.
+func decide(
+	old, current *kv.KeyValue, isWrittenLater bool, ended map[kv.LeaseID]bool,
+) kvjson.UndoAction {
+	switch isSame := haveSameValue(old, current); {
+	case isSame && (isWrittenLater || old == nil || old.Lease == current.Lease):
 		return kvjson.UndoAlready
-	case k.isWrittenLater():
+	case isWrittenLater:
 		return kvjson.UndoWrittenLater
 	case old == nil:
 		return kvjson.UndoDelete
 	case ended[old.Lease]:
 		return kvjson.UndoLeaseEnded
-	case k.Deleted:
+	case current == nil:
 		return kvjson.UndoCreate
 	}
 	return kvjson.UndoReplace
 }
 
+func haveSameValue(a, b *kv.KeyValue) bool {
+	return a == b || a != nil && b != nil && bytes.Equal(a.Value, b.Value)
+}
+
 // read returns those of the keys that exist at a revision, 0 for the current one.
-func (u *undoJob) read(
-	ctx context.Context, keys []undoKey, at kv.Revision,
-) (map[string]*kv.KeyValue, error) {
+func read(ctx context.Context, store kv.Store, keys []undoKey, at kv.Revision) (pairs, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	ops := make([]kv.Op, len(keys))
 	for i := range keys {
-		ops[i].Range = &kv.RangeRequest{Range: kv.PointRange(keys[i].Key), Revision: at}
+		ops[i].Range = &kv.RangeRequest{Range: kv.PointRange(keys[i].key), Revision: at}
 	}
-	resp, err := retry(ctx, u.Store.Txn, kv.TxnRequest{Success: ops})
-	found := make(map[string]*kv.KeyValue, len(keys))
+	resp, err := retry(ctx, store.Txn, kv.TxnRequest{Success: ops})
+	found := make(pairs, len(keys))
 	for _, result := range resp.Results {
 		for _, pair := range result.Range.KVs {
 			found[string(pair.Key)] = &pair
@@ -132,14 +178,12 @@ func (u *undoJob) read(
 }
 
 // endedLeases tells for each lease of some keys whether it has ended.
-func (u *undoJob) endedLeases(
-	ctx context.Context, pairs map[string]*kv.KeyValue,
-) (map[kv.LeaseID]bool, error) {
+func (u *undoJob) endedLeases(ctx context.Context, of pairs) (map[kv.LeaseID]bool, error) {
 	ended := map[kv.LeaseID]bool{0: false}
 	ask := func(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-		return u.Store.LeaseTimeToLive(ctx, id, false)
+		return u.store.LeaseTimeToLive(ctx, id, false)
 	}
-	for _, pair := range pairs {
+	for _, pair := range of {
 		if _, known := ended[pair.Lease]; known {
 			continue
 		}

@@ -28,6 +28,9 @@ const (
 // RecordTokens has the expiries of the tokens that have been in use for long.
 const RecordTokens RecordName = 5
 
+// RecordUndos has the latest revisions that undos have written, in 8 bytes each.
+const RecordUndos RecordName = 6
+
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
 type RecordStore interface {
 	// Record is a linearizable read. It omits Data if the version equals known.

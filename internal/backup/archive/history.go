@@ -92,6 +92,24 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 	return Past{in: in, files: files}, nil
 }
 
+// FindPastOf returns the past of one cluster, in an archive that may have those of others too.
+func FindPastOf(ctx context.Context, address string, cluster *kv.Status) (Past, error) {
+	in, err := New(address)
+	if err != nil {
+		return Past{}, err
+	}
+	files, err := in.List(ctx)
+	if err != nil {
+		return Past{}, err
+	}
+	all, owner := len(files), ownerOf(cluster)
+	files = slices.DeleteFunc(inOrder(files), func(f File) bool { return !owner.mayOwn(f) })
+	if len(files) == 0 {
+		return Past{}, fmt.Errorf("%s has no backup of this cluster, and %d of others", in, all)
+	}
+	return Past{in: in, files: files}, nil
+}
+
 // open opens the plaintext of a backup or a history.
 func (p Past) open(ctx context.Context, name string) (Backup, error) {
 	b, err := open(ctx, p.in, name)

@@ -144,14 +144,16 @@ func (a UndoAction) Writes() bool { return a == UndoCreate || a == UndoReplace |
 // Undo answers GET and POST /v1/undo.
 type Undo struct {
 	Scope
+	// Undoes is the first revision of the span, and Last the last one unless it is the same.
 	Undoes kv.Revision          `json:"undoes"`
+	Last   kv.Revision          `json:"last,omitempty"`
 	DryRun bool                 `json:"dry_run"`
 	Counts map[UndoAction]int64 `json:"counts"`
 	// Keys has the lowest keys of each action.
 	Keys []UndoKey `json:"keys"`
 }
 
-// UndoKey is a key that the undone revision changed.
+// UndoKey is a key that the undone span changed.
 type UndoKey struct {
 	Key       Text       `json:"key,omitempty"`
 	KeyBase64 []byte     `json:"key_base64,omitempty"`

@@ -62,7 +62,14 @@ func (n *inspected) ListVersions(
 	return r.Versions, r.Err
 }
 
-func (*inspected) Record(context.Context, kv.RecordName, uint64) (kv.Record, error) {
+func (*inspected) ReplaceRecord(context.Context, kv.RecordName, uint64, []byte) (uint64, error) {
+	return 0, kv.ErrTimeout
+}
+
+func (*inspected) Record(_ context.Context, name kv.RecordName, _ uint64) (kv.Record, error) {
+	if name == kv.RecordUndos {
+		return kv.Record{}, nil
+	}
 	return kv.Record{Data: timeline.Line{{Revision: kv.RevisionMax, To: 1}}.Encode()}, nil
 }
 
@@ -139,6 +146,39 @@ func TestUndoResumes(t *testing.T) {
 		}
 		for _, p := range pairs {
 			if string(p.Key) != string(p.Value) || p.Version != 1 {
+				st.Failf("restored %v", p)
+			}
+		}
+	})
+}
+
+// A span is listed in small pages while the undo writes. Each key has two versions in it. One is
+// put and deleted after the span, and another after it was listed.
+func TestUndoOfSpanKeepsLaterWrites(t *testing.T) {
+	proveAlone(t, setting{splitAt: []string{"m"}, bounds: smallPages}, func(st *cluster) {
+		h, first := st.node(3), st.putAndClear()
+		for i := range 150 {
+			h.write(puts(fmt.Sprintf("a/%03d", i), "wrong", fmt.Sprintf("z/%03d", i), "wrong"))
+		}
+		req := inspect.UndoRequest{Revision: first, Last: h.write(deletesAll())}
+		h.put("a/007", "later")
+		h.write(deletes("a/007"))
+		in := st.inspector(func(req *worker.Request) error {
+			if isWrite(req) && string(req.Txn.Success[0].Put.Key) == "a/000" {
+				h.put("a/001", "later")
+			}
+			return nil
+		})
+		in.Limits.OpsMax = 4 // so that rounds end between pages
+		r, err := in.Undo(t.Context(), req, new(inspect.Progress))
+		st.must(err)
+		pairs := st.await(h.ask(gets())).Range.KVs
+		if r.Counts[kvjson.UndoCreate] != 298 || r.Counts[kvjson.UndoWrittenLater] != 2 ||
+			r.Counts[kvjson.UndoAlready] != 0 || len(pairs) != 299 {
+			st.Failf("%v makes %d keys", r.Counts, len(pairs))
+		}
+		for _, p := range pairs {
+			if (string(p.Key) == "a/001") == (string(p.Key) == string(p.Value)) {
 				st.Failf("restored %v", p)
 			}
 		}

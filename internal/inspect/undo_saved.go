@@ -1,0 +1,182 @@
+package inspect
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/notation"
+)
+
+// SavedSpan is a span that the cluster has compacted. It is known by the keys that differ from a
+// backup as of the revision before it. It runs in a client, which has the keys to the backups.
+type SavedSpan struct {
+	// DeletedLater returns those of some missing keys that were deleted after a revision, each
+	// with the revision of that. No compare can tell a client, so it is asked before each run.
+	DeletedLater func(
+		ctx context.Context, keys [][]byte, after kv.Revision,
+	) (map[string]kv.Revision, error)
+
+	store kv.Store
+	req   UndoRequest
+	keys  []undoKey
+	old   pairs
+	bytes int64
+}
+
+const (
+	// savedBytesMax bounds the changed keys and their old values, which are kept in memory.
+	savedBytesMax = 2 << 30
+	keyOverhead   = 200
+	listedKeysMax = 10_000
+)
+
+// CompareBackup returns the span of req, given a backup as of the revision before it. It returns
+// kv.ErrInvalid if that is not of the store's past.
+func CompareBackup(
+	ctx context.Context, store kv.Store, req UndoRequest, name string, file io.Reader,
+) (*SavedSpan, error) {
+	s := &SavedSpan{store: store, req: req, old: pairs{}}
+	live := &liveKeys{store: store, rest: req.Range()}
+	if err := live.fill(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.req.endAt(live.revision); err != nil {
+		return nil, err
+	}
+	keys := req.Range()
+	_, err := backup.Read(name, file, backup.Sink{
+		Key: func(old *kv.KeyValue) error {
+			if !keys.Contains(old.Key) {
+				return nil
+			}
+			return s.compareUpTo(ctx, live, old)
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s, s.compareUpTo(ctx, live, nil)
+}
+
+// compareUpTo compares the live keys up to one of the backup, or all for nil.
+func (s *SavedSpan) compareUpTo(ctx context.Context, live *liveKeys, old *kv.KeyValue) error {
+	for {
+		if err := live.fill(ctx); err != nil {
+			return err
+		}
+		if len(live.page) == 0 || old != nil && bytes.Compare(live.page[0].Key, old.Key) > 0 {
+			return s.compare(old, nil)
+		}
+		current := &live.page[0]
+		if live.page = live.page[1:]; old != nil && bytes.Equal(current.Key, old.Key) {
+			return s.compare(old, current)
+		}
+		if err := s.compare(nil, current); err != nil {
+			return err
+		}
+	}
+}
+
+// compare notes a key if the span may have changed it. A missing one is nil.
+func (s *SavedSpan) compare(old, current *kv.KeyValue) error {
+	k := undoKey{isDeleted: current == nil}
+	switch {
+	case current == nil && old == nil:
+		return nil
+	case current == nil:
+		k.key = old.Key
+	case current.CreateRevision < s.req.Revision && old == nil,
+		current.ModRevision < s.req.Revision && old.ModRevision != current.ModRevision:
+		return kv.Invalid("they are not of this cluster's past: they differ in the key %q",
+			current.Key)
+	case current.ModRevision >= s.req.Revision:
+		k.key, k.newest = current.Key, current.ModRevision
+	default:
+		return nil
+	}
+	if !s.req.Match.fit(k.key) || old == nil && current.CreateRevision > s.req.Last {
+		return nil
+	}
+	k.key = bytes.Clone(k.key)
+	s.keys, s.bytes = append(s.keys, k), s.bytes+int64(2*len(k.key)+keyOverhead)
+	if old != nil {
+		s.old[string(k.key)] = &kv.KeyValue{Value: bytes.Clone(old.Value), Lease: old.Lease}
+		s.bytes += int64(len(old.Value))
+	}
+	if s.bytes > savedBytesMax {
+		return fmt.Errorf("%w: over %s of keys have changed; undo them in parts, by their prefixes",
+			kv.ErrTooLarge, notation.Size(savedBytesMax))
+	}
+	return nil
+}
+
+// Undo is Inspector.Undo for the span.
+func (s *SavedSpan) Undo(ctx context.Context, dryRun bool, p *Progress) (*kvjson.Undo, error) {
+	var missing [][]byte
+	for _, k := range s.keys {
+		if k.isDeleted {
+			missing = append(missing, k.key)
+		}
+	}
+	later, err := s.DeletedLater(ctx, missing, s.req.Last)
+	if err != nil {
+		return nil, err
+	}
+	for i := range s.keys {
+		s.keys[i].newest = max(s.keys[i].newest, later[string(s.keys[i].key)])
+	}
+	u := &undoJob{req: s.req, store: s.store, limits: kv.DefaultLimits, source: s, progress: p}
+	u.req.DryRun, u.scope.Revision = dryRun, s.req.Last
+	u.limits.RequestBytesMax = kv.ValueBytesMax // the node knows its own limit
+	return u.result(u.run(ctx, true))
+}
+
+func (s *SavedSpan) changed(_ context.Context, visit func(undoKey) error) error {
+	for _, k := range s.keys {
+		if err := visit(k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *SavedSpan) before(_ context.Context, keys []undoKey) (pairs, error) {
+	found := pairs{}
+	for _, k := range keys {
+		if old := s.old[string(k.key)]; old != nil {
+			found[string(k.key)] = old
+		}
+	}
+	return found, nil
+}
+
+// liveKeys lists a range without values. Each page is as of a revision of its own.
+type liveKeys struct {
+	store  kv.Store
+	rest   kv.Range
+	isOver bool
+	page   []kv.KeyValue
+	// revision is that of the last page.
+	revision kv.Revision
+}
+
+// fill reads the next page if this one is used up.
+func (l *liveKeys) fill(ctx context.Context) error {
+	if len(l.page) > 0 || l.isOver {
+		return nil
+	}
+	resp, err := retry(ctx, l.store.Range,
+		kv.RangeRequest{Range: l.rest, KeysOnly: true, Limit: listedKeysMax})
+	if err != nil {
+		return err
+	}
+	if l.page, l.revision, l.isOver = resp.KVs, resp.Revision, !resp.More; resp.More {
+		l.rest.Start = kv.PointRange(l.page[len(l.page)-1].Key).End
+	}
+	return nil
+}
