@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"github.com/miruvor/miruvor/internal/inspect"
-	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // The bounds of reports.
@@ -55,25 +54,5 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) error {
 	}
 	return a.runJob(w, r, func(ctx context.Context, p *inspect.Progress) (jobReport, error) {
 		return a.inspector.History(ctx, req, p)
-	})
-}
-
-// undo handles POST /v1/undo, and GET, which is its preview.
-func (a *api) undo(w http.ResponseWriter, r *http.Request) error {
-	q := parseQuery(r, "revision", "key", "prefix", "start", "end", "limit", "drop_leases")
-	req := inspect.UndoRequest{
-		Keys: q.keys(), Revision: q.revision("revision"), DryRun: r.Method != http.MethodPost,
-		DropLeases: q.flag("drop_leases"), Limit: q.rows(reportRowsDefault),
-	}
-	switch {
-	case q.err != nil:
-		return q.err
-	case r.ContentLength != 0:
-		return kv.Invalid("an undo has no body: write /v1/undo?revision=7, and GET for a preview")
-	case req.Revision == 0:
-		return kv.Invalid("revision is missing, it is the one to undo; /v1/history lists them")
-	}
-	return a.runJob(w, r, func(ctx context.Context, p *inspect.Progress) (jobReport, error) {
-		return a.inspector.Undo(ctx, req, p)
 	})
 }

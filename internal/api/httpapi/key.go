@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // keyRoute begins the paths of single keys.
@@ -106,7 +107,8 @@ func (a *api) putKey(w http.ResponseWriter, r *http.Request) error {
 		return kv.Invalid("Content-Range: a value is put whole")
 	}
 	put := kv.PutRequest{Key: key}
-	if err := setPutOptions(r, &put); err != nil {
+	ttl, err := setPutOptions(r, &put)
+	if err != nil {
 		return err
 	}
 	conditions, err := parseConditions(r.Header)
@@ -116,7 +118,12 @@ func (a *api) putKey(w http.ResponseWriter, r *http.Request) error {
 	if put.Value, err = readBody(w, r, a.limits.RequestBytesMax); err != nil {
 		return err
 	}
-	resp, err := a.write(w, r, key, kv.Op{Put: &put}, conditions)
+	var resp kv.TxnResponse
+	if ttl > 0 {
+		resp, err = a.writeExpiring(w, r, &put, conditions, ttl)
+	} else {
+		resp, err = a.write(w, r, key, kv.Op{Put: &put}, conditions)
+	}
 	if err != nil {
 		return err
 	}
@@ -171,17 +178,26 @@ func sendPrev(w http.ResponseWriter, r *http.Request, prev *kv.KeyValue) {
 	answer(w, r, http.StatusOK, kvjson.BytesType, prev.Value)
 }
 
-// setPutOptions parses the query of a put.
-func setPutOptions(r *http.Request, put *kv.PutRequest) error {
+// setPutOptions parses the query of a put. It returns the time to live in seconds, 0 for none.
+func setPutOptions(r *http.Request, put *kv.PutRequest) (ttl int64, err error) {
 	if r.URL.RawQuery == "" {
-		return nil
+		return 0, nil
 	}
-	q := parseQuery(r, "prev", "lease")
+	q := parseQuery(r, "prev", "lease", "ttl")
 	put.PrevKV = q.flag("prev")
-	if q.values.Has("lease") && q.err == nil {
-		put.Lease, q.err = parseLease("lease", q.values.Get("lease"))
+	switch {
+	case q.err != nil:
+		err = q.err
+	case q.values.Has("lease") && q.values.Has("ttl"):
+		err = kv.Invalid("ttl makes a lease, so it excludes lease")
+	case q.values.Has("lease"):
+		put.Lease, err = parseLease("lease", q.values.Get("lease"))
+	case q.values.Has("ttl"):
+		if ttl, err = notation.TTL(q.values.Get("ttl")); err != nil {
+			err = kv.Invalid("ttl is %q, %v", q.values.Get("ttl"), err)
+		}
 	}
-	return q.err
+	return ttl, err
 }
 
 func wantsPrev(r *http.Request) (bool, error) {

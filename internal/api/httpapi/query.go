@@ -18,6 +18,9 @@ type query struct {
 	err    error
 }
 
+// matchParameter is the only one that may be repeated.
+const matchParameter = "match"
+
 // parseQuery accepts the known parameters, each at most once.
 func parseQuery(r *http.Request, known ...string) *query {
 	values, err := url.ParseQuery(r.URL.RawQuery)
@@ -33,7 +36,7 @@ func parseQuery(r *http.Request, known ...string) *query {
 		case !slices.Contains(known, name):
 			q.fail("query parameter %q is unknown here; there are %s",
 				name, strings.Join(known, ", "))
-		case len(given) > 1:
+		case len(given) > 1 && name != matchParameter:
 			q.fail("query parameter %s is given %d times", name, len(given))
 		}
 	}
