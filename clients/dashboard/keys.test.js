@@ -44,6 +44,11 @@ test('find, edit, and delete a key', async (t) => {
   await page.getByRole('button', { name: 'History of this key' }).click()
   await page.getByLabel('History').getByText('deleted').waitFor()
   await page.getByRole('button', { name: 'changed, 5 B' }).click()
+  await page.getByRole('button', { name: 'Show what changed' }).click()
+  assert.match(
+    (await page.getByLabel('Changes', { exact: true }).textContent()) ?? '',
+    /^-.+\n\+other$/s,
+  )
   await page.getByRole('button', { name: 'Write this value again' }).click()
   await page.getByText('version 1').waitFor()
   assert.equal(await value('flow/b'), 'other')

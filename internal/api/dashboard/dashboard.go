@@ -33,6 +33,15 @@ import (
 //go:embed static
 var static embed.FS
 
+// Kinds returns the script with the names of the fields of Kubernetes' objects.
+func Kinds() string {
+	script, err := static.ReadFile("static/keys/kinds.js")
+	if err != nil {
+		panic(err) // it is compiled in
+	}
+	return strings.ReplaceAll(string(script), "\r", "") // a checkout may have added them
+}
+
 // filesPath begins the paths of all files but the page itself.
 const filesPath = "/dashboard/"
 

@@ -6,6 +6,8 @@ import { badge, button, element, fill, note } from '../lib/dom.js'
 import { moment, size } from '../lib/format.js'
 import { link } from '../lib/links.js'
 import { failure } from '../lib/report.js'
+import { diffView } from './diff.js'
+import { valueText } from './value.js'
 
 /**
  * @typedef {object} Change
@@ -47,9 +49,22 @@ export const historyEnd = ({ compacted }) =>
   )
 
 /**
+ * Shows what a put has changed in a key that existed before.
+ * @param {Uint8Array} key
+ * @param {number} revision
+ */
+export async function changesOf(key, revision) {
+  /** @type {History} */
+  const { changes } = await api.job('v1/history', { key, revision, limit: 2 }, {})
+  if (changes.length < 2) return note('The value before was compacted.')
+  const [after, before] = changes.map((change) => valueText(field(change, 'value')))
+  return diffView(before, after)
+}
+
+/**
  * Lists the changes of a key, the newest first.
  * @param {Uint8Array} key
- * @param {(revision: number, value: Uint8Array) => void} view shows an earlier value
+ * @param {(change: Change, value: Uint8Array) => void} view shows an earlier value
  */
 export function keyHistory(key, view) {
   const list = element('ol', { class: 'versions' })
@@ -61,7 +76,7 @@ export function keyHistory(key, view) {
     const what = change.deletes
       ? badge('bad', 'deleted')
       : button(`${change.version === 1 ? 'created' : 'changed'}, ${size(value.length)}`, () =>
-          view(change.revision, value),
+          view(change, value),
         )
     return element(
       'li',

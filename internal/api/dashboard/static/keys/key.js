@@ -7,7 +7,7 @@ import { size } from '../lib/format.js'
 import { failure } from '../lib/report.js'
 import { mayWrite } from '../lib/rights.js'
 import { editor } from './editor.js'
-import { keyHistory } from './history.js'
+import { changesOf, keyHistory } from './history.js'
 import { kubernetes } from './protobuf.js'
 import { read, replace } from './store.js'
 import { valueView } from './value.js'
@@ -85,7 +85,9 @@ async function content(key, actions) {
     )
   }
 
-  const history = keyHistory(key, (revision, bytes) => {
+  const history = keyHistory(key, ({ revision, version = 1 }, bytes) => {
+    const changes = element('div')
+    const showChanges = async () => fill(changes, await changesOf(key, revision).catch(failure))
     const back = button('Back to now', reopen)
     fill(
       value,
@@ -93,8 +95,10 @@ async function content(key, actions) {
       valueView(bytes),
       toolbar(
         back,
+        version > 1 && button('Show what changed', showChanges),
         writable && !kubernetes(bytes) && button('Write this value again', () => write(bytes)),
       ),
+      changes,
     )
     back.focus()
   })

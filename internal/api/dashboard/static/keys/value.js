@@ -53,6 +53,12 @@ function indented(json) {
   )
 }
 
+/**
+ * Returns a value in the form that suits it best.
+ * @param {Uint8Array} bytes
+ */
+export const valueText = (bytes) => Object.values(formsOf(bytes))[0](Infinity)
+
 /** @param {Uint8Array} bytes */
 export function valueView(bytes) {
   const forms = formsOf(bytes)
