@@ -13,6 +13,7 @@
 //  2. Standard output has only results. All else goes to standard error, a line for each
 //     problem, as "miruvor: …".
 //  3. The exit code says what happened (term/exit.go).
+//  4. A terminal gets no control characters but the program's own (term/escape.go).
 package cli
 
 import (
@@ -40,7 +41,8 @@ func MainWith(prepare func(*node.Config)) int {
 	process.Init()
 	ctx, stop := term.UntilSignal(context.Background())
 	defer stop()
-	return runRoot(ctx, newRoot(prepare), calledAs(os.Args), os.Stdin, os.Stdout, os.Stderr)
+	out, errs := term.Escaping(os.Stdout), term.Escaping(os.Stderr)
+	return runRoot(ctx, newRoot(prepare), calledAs(os.Args), os.Stdin, out, errs)
 }
 
 func runRoot(

@@ -13,7 +13,7 @@ import (
 // etcdctlAdvice has advice for flags of etcdctl without a counterpart.
 var etcdctlAdvice = map[string]string{
 	"prev-kv":            "run miruvor get first to see the old value",
-	"ttl":                "write miruvor lease grant 60, and --lease ID for a key",
+	"ttl":                "miruvor put has it, and miruvor lease grant takes it as an argument",
 	"print-value-only":   "miruvor get prints the value alone; leave it out",
 	"consistency":        "write --serializable for --consistency=s",
 	"order":              "--reverse is for descending order",
@@ -51,10 +51,25 @@ var commandAliases = map[string][]string{
 	"node": {"member", "nodes", "members"},
 }
 
+// sameVerbs are the names of subcommands that mean the same, for any noun.
+var sameVerbs = [][]string{
+	{"add", "create"}, {"get", "show"}, {"delete", "remove", "rm", "del"}, {"list", "ls"},
+}
+
 // addAliases adds the other names to the commands below cmd.
 func addAliases(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		sub.Aliases = append(sub.Aliases, commandAliases[sub.Name()]...)
+		for _, verbs := range sameVerbs {
+			if !cmd.HasParent() || !slices.Contains(verbs, sub.Name()) {
+				continue
+			}
+			for _, verb := range verbs {
+				if !sub.HasAlias(verb) && verb != sub.Name() {
+					sub.Aliases = append(sub.Aliases, verb)
+				}
+			}
+		}
 		addAliases(sub)
 	}
 }

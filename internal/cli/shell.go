@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"unicode/utf8"
@@ -58,7 +59,7 @@ func (s *shell) run(cmd *cobra.Command, _ []string) error {
 	}
 	// Ctrl-C is for the commands. Otherwise the first one would end the shell.
 	signal.Reset(os.Interrupt)
-	terminal := newEditor(file, cmd.OutOrStdout(), s.complete).Terminal
+	terminal := newEditor(file, term.Raw(cmd.OutOrStdout()), s.complete).Terminal
 	fmt.Fprintln(cmd.OutOrStdout(), "help lists the commands, exit ends the shell")
 	for {
 		line, err := readLine(cmd.Context(), file, terminal)
@@ -180,7 +181,8 @@ func printShellCommands(out io.Writer, root *cobra.Command) {
 // withFlags adds the shell's flags to a command that has them, too.
 func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 	cmd, rest, err := root.Find(words)
-	if err != nil || cmd == root {
+	namesContext := func(word string) bool { return strings.HasPrefix(word, "--context") }
+	if err != nil || cmd == root || slices.ContainsFunc(rest, namesContext) {
 		return words
 	}
 	args := strings.Fields(cmd.CommandPath())[1:]

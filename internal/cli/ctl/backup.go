@@ -267,6 +267,13 @@ func (p storeWithTimeout) Range(
 	return p.Store.Range(ctx, req)
 }
 
+// Txn implements kv.Store.
+func (p storeWithTimeout) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.Store.Txn(ctx, req)
+}
+
 // Leases implements kv.Store.
 func (p storeWithTimeout) Leases(ctx context.Context) (kv.LeaseList, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)

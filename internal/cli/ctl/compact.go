@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +17,7 @@ type compactCommand struct {
 	*Remote
 	output *term.Choice
 	at     *term.At
+	dryRun bool
 }
 
 func newCompact() *cobra.Command {
@@ -33,6 +35,7 @@ the space is reclaimed in the background. It prints the cluster's current revisi
 	}
 	c.Remote = AddRemote(cmd)
 	c.at = term.AddAt(cmd, "keep the history from this time on, in place of REVISION")
+	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "only show what it would do")
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }
@@ -64,6 +67,9 @@ func (c *compactCommand) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		if c.dryRun {
+			return c.preview(ctx, cmd, client, kv.Revision(oldest))
+		}
 		current, err := client.Compact(ctx, kv.Revision(oldest))
 		if err != nil {
 			return err
@@ -75,4 +81,23 @@ func (c *compactCommand) run(cmd *cobra.Command, args []string) (err error) {
 		}
 		return printRevision(cmd, c.output, current)
 	})
+}
+
+// preview fails like the compaction if the revision is in the future, or compacted by now.
+func (c *compactCommand) preview(
+	ctx context.Context, cmd *cobra.Command, store kv.Store, oldest kv.Revision,
+) error {
+	resp, err := store.Range(ctx,
+		kv.RangeRequest{Range: kv.PointRange([]byte{0}), Revision: oldest, CountOnly: true})
+	if err != nil {
+		return err
+	}
+	if c.noteTenants(cmd, ""); c.output.Value == term.OutputJSON {
+		return term.PrintJSON(cmd.OutOrStdout(),
+			map[string]any{"revision": resp.Revision, "compacted": oldest, "dry_run": true})
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(),
+		"it would delete the history before revision %d, of %d\nnothing was changed\n",
+		int64(oldest), int64(resp.Revision))
+	return err
 }

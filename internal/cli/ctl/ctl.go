@@ -18,6 +18,6 @@ func AddCommands(root *cobra.Command) {
 		newSlow(), newEvents(),
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild(),
 		newPromote(), newCompare())
-	root.AddCommand(newDu(), newHistory(), newUndo(), newTenant())
+	root.AddCommand(newDu(), newHistory(), newUndo(), newTenant(), newContext(), newDashboard())
 	addWatchFlags(root)
 }

@@ -20,6 +20,7 @@ type delCommand struct {
 	condition
 	output      *term.Choice
 	atomic, yes bool
+	dryRun      bool
 }
 
 func newDel() *cobra.Command {
@@ -46,6 +47,7 @@ On a terminal, it asks before it deletes all keys. miruvor undo takes a deletion
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false,
 		"delete all keys of a range at one revision, or none")
 	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "do not ask before deleting all keys")
+	cmd.Flags().BoolVar(&d.dryRun, "dry-run", false, "only show what it would do")
 	term.AddChoice(cmd, d.output, "output", "o", "output format")
 	return cmd
 }
@@ -57,6 +59,11 @@ func (d *delCommand) run(cmd *cobra.Command, args []string) error {
 	req, shown, err := d.request(args)
 	if err != nil {
 		return err
+	}
+	if d.dryRun {
+		return d.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+			return d.preview(ctx, cmd, client, req, shown)
+		})
 	}
 	if len(args) == 0 {
 		return d.runRange(cmd, req)
@@ -82,7 +89,6 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 		return err
 	}
 	defer client.Close()
-	d.passSilentNodes(cmd.Context(), client)
 	keys := req.Success[0].Delete.Range
 	if err := d.confirm(cmd, client, keys); err != nil {
 		return err
@@ -125,17 +131,40 @@ func (d *delCommand) confirm(cmd *cobra.Command, store kv.Store, keys kv.Range) 
 	return nil
 }
 
-// passSilentNodes moves the client on to an endpoint that answers, or to the last one. A paused
-// node would keep the deletion, and carry it out when it resumes, long after the command has ended.
-func (d *delCommand) passSilentNodes(ctx context.Context, client *httpclient.Client) {
-	for range len(d.endpoints) - 1 {
-		ctx, cancel := context.WithTimeout(ctx, d.timeout)
-		_, err := client.Status(ctx)
-		cancel()
-		if !errors.Is(err, httpclient.ErrNoAnswer) {
-			return
-		}
+// previewedKeys is how many keys a dry run names.
+const previewedKeys = 10
+
+// preview runs a deletion's compares, and lists its keys in place of deleting them.
+func (d *delCommand) preview(
+	ctx context.Context, cmd *cobra.Command, store kv.Store, req kv.TxnRequest, shown string,
+) error {
+	req.Success = []kv.Op{{Range: &kv.RangeRequest{
+		Range: req.Success[0].Delete.Range, KeysOnly: true, Limit: previewedKeys, WantCount: true,
+	}}}
+	resp, err := store.Txn(ctx, req)
+	if err != nil {
+		return err
 	}
+	if !resp.Succeeded {
+		return d.refused(shown, &resp)
+	}
+	found, out := resp.Results[0].Range, cmd.OutOrStdout()
+	switch {
+	case found.Count == 0 && shown != "":
+		return term.Nof("there is no key %s", shown)
+	case d.output.Value == term.OutputJSON:
+		return term.PrintJSON(out,
+			map[string]any{"revision": resp.Revision, "deleted": found.Count, "dry_run": true})
+	}
+	text := "it would delete " + countOfKeys(found.Count) + "\n"
+	for _, pair := range found.KVs {
+		text += "  " + d.Show(pair.Key) + "\n"
+	}
+	if found.More {
+		text += "  …\n"
+	}
+	_, err = io.WriteString(out, text+"nothing was changed\n")
+	return err
 }
 
 // request returns the request. shown is the key as text, if there is a single one.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/cli/valuetext"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -39,27 +40,34 @@ func (r *reading) request(keys kv.Range) (kv.RangeRequest, error) {
 }
 
 // getCommand prints a key or, with flags for a range, works like scan.
-type getCommand struct{ scanCommand }
+type getCommand struct {
+	scanCommand
+	diff bool
+}
 
 func newGet() *cobra.Command {
 	g := &getCommand{
-		scanCommand{output: term.NewChoice(term.OutputRaw, term.OutputTable, term.OutputJSON)},
+		scanCommand: scanCommand{
+			output: term.NewChoice(term.OutputRaw, term.OutputTable, term.OutputJSON),
+		},
 	}
 	cmd := &cobra.Command{
 		Use:   "get KEY | --prefix P | --start A --end B",
 		Short: "Print the value of a key, or a range of keys",
-		Long: `Print the value of a key, byte by byte; on a terminal a newline follows. With
--o table or -o json the key's revisions are shown too. A range is printed as by
-miruvor scan.`,
+		Long: `Print the value of a key, byte by byte. On a terminal, an object of Kubernetes is
+decoded, and control characters are escaped. With -o table or -o json the key's revisions
+are shown too. A range is printed as by miruvor scan.`,
 		Example: `  miruvor get greeting
   miruvor get photo > photo.jpg
   miruvor get greeting --revision 7 -o json
+  miruvor get greeting --diff
   miruvor get --prefix user/`,
 		Args:                  cobra.MaximumNArgs(1),
 		DisableFlagsInUseLine: true,
 		RunE:                  g.run,
 	}
 	g.addFlags(cmd)
+	cmd.Flags().BoolVar(&g.diff, "diff", false, "show what the write of the value changed")
 	cmd.ValidArgsFunction = g.completeKeys
 	return cmd
 }
@@ -71,6 +79,8 @@ func (g *getCommand) run(cmd *cobra.Command, args []string) error {
 		return term.Usagef("no key is named: give KEY, or --prefix, --start or --end")
 	case len(args) == 1 && g.given():
 		return term.Usagef("KEY goes not with --prefix, --start or --end")
+	case g.diff && (len(args) == 0 || !isWhole || cmd.Flags().Changed("output")):
+		return term.Usagef("--diff is for the value of one KEY, without --output")
 	case len(args) == 0 || !isWhole:
 		if g.output.Value == term.OutputRaw && cmd.Flags().Changed("output") {
 			return term.Usagef(
@@ -94,11 +104,20 @@ func (g *getCommand) run(cmd *cobra.Command, args []string) error {
 		if len(resp.KVs) == 0 {
 			return term.Nof("there is no key %s", g.Show(key))
 		}
-		return g.answer(cmd.OutOrStdout(), &resp.KVs[0])
+		pair := &resp.KVs[0]
+		if !g.diff {
+			return g.answer(cmd, pair)
+		}
+		before, err := valueBefore(ctx, client, pair)
+		if err == nil {
+			_, err = io.WriteString(cmd.OutOrStdout(), valuetext.Diff(before, pair.Value))
+		}
+		return err
 	})
 }
 
-func (g *getCommand) answer(out io.Writer, pair *kv.KeyValue) error {
+func (g *getCommand) answer(cmd *cobra.Command, pair *kv.KeyValue) error {
+	out := cmd.OutOrStdout()
 	switch g.output.Value {
 	case term.OutputJSON:
 		_, err := out.Write(append(kvjson.AppendKeyValue(nil, pair, false), '\n'))
@@ -112,6 +131,11 @@ func (g *getCommand) answer(out io.Writer, pair *kv.KeyValue) error {
 			fmt.Fprintf(table, "lease\t%d\n", int64(pair.Lease))
 		}
 		return table.Flush()
+	}
+	object, isObject := valuetext.Kubernetes(pair.Value)
+	if isObject && term.IsTerminal(out) && !cmd.Flags().Changed("output") {
+		_, err := io.WriteString(out, object.String())
+		return err
 	}
 	if _, err := out.Write(pair.Value); err != nil {
 		return err

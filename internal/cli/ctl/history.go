@@ -1,10 +1,13 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/cli/valuetext"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -24,6 +28,7 @@ type historyCommand struct {
 	revision int64
 	limit    int
 	deletes  bool
+	diff     bool
 }
 
 func newHistory() *cobra.Command {
@@ -33,11 +38,12 @@ func newHistory() *cobra.Command {
 		Short: "Show when keys were written and deleted",
 		Long: `Show the changes since the last compaction, the newest first. For a key, also a
 deleted one, it shows each value. For a range it shows how many keys each revision
-put and deleted. Without KEY and flags it is every key. miruvor undo takes a
-revision back.
+put and deleted. Without KEY and flags it is every key. miruvor undo takes
+revisions back.
 
 Times are local, and right to a second unless the table says otherwise. The table
-shortens long values; -o json prints them in full.`,
+shortens long values, and on a terminal shows what changed in them; -o json prints
+them in full.`,
 		Example: `  miruvor history greeting
   miruvor history --deletes
   miruvor history --prefix app/ --at '10 minutes ago'`,
@@ -51,6 +57,8 @@ shortens long values; -o json prints them in full.`,
 	h.addAt(cmd, &h.revision, "go back from this time")
 	cmd.Flags().IntVar(&h.limit, "limit", 20, "show this many revisions")
 	cmd.Flags().BoolVar(&h.deletes, "deletes", false, "show only deletions")
+	cmd.Flags().BoolVar(&h.diff, "diff", false,
+		"show what each put of KEY changed, also in a pipe")
 	term.AddChoice(cmd, h.output, "output", "o", "output format")
 	return cmd
 }
@@ -78,7 +86,7 @@ func (h *historyCommand) run(cmd *cobra.Command, args []string) error {
 	case len(report.Changes) == 0:
 		return h.nothingFound(&report, keys)
 	}
-	return h.print(cmd.OutOrStdout(), &report, keys.IsPoint())
+	return h.print(cmd, &report, keys)
 }
 
 func (h *historyCommand) nothingFound(r *kvjson.History, keys kv.Range) error {
@@ -95,11 +103,15 @@ func (h *historyCommand) nothingFound(r *kvjson.History, keys kv.Range) error {
 	return term.Nof("%s", text)
 }
 
-func (h *historyCommand) print(out io.Writer, r *kvjson.History, isKey bool) error {
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+func (h *historyCommand) print(cmd *cobra.Command, r *kvjson.History, keys kv.Range) error {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	header, cells := "PUTS\tDELETES\tKEYS", h.rangeCells
-	if isKey {
-		header, cells = "CHANGE\tVALUE", versionCells
+	decodes := keys.IsPoint() &&
+		(h.diff || term.IsTerminal(cmd.OutOrStdout()) && !cmd.Flags().Changed("diff"))
+	if keys.IsPoint() {
+		header = "CHANGE\tVALUE"
+		cells = func(c *kvjson.Change) string { return versionCells(c, decodes) }
 	}
 	fmt.Fprintln(table, "REVISION\tTIME\t"+header)
 	for _, c := range r.Changes {
@@ -110,7 +122,36 @@ func (h *historyCommand) print(out io.Writer, r *kvjson.History, isKey bool) err
 	} else if r.Compacted != 0 {
 		fmt.Fprintf(table, "the history before revision %d is compacted\n", int64(r.Compacted))
 	}
-	return table.Flush()
+	_ = table.Flush() // a buffer has no errors
+	rows := slices.Collect(strings.Lines(text.String()))
+	for i := range r.Changes {
+		if decodes {
+			rows[1+i] += h.diffOf(cmd, keys.Start, r.Changes[i:])
+		}
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), strings.Join(rows, ""))
+	return err
+}
+
+// diffOf returns what the first of some changes has changed, if its row does not show that.
+func (h *historyCommand) diffOf(cmd *cobra.Command, key []byte, changes []kvjson.Change) string {
+	c := &changes[0]
+	value := kvjson.Join(c.Value, c.ValueBase64)
+	isShown := term.Shortened(term.Printable(value), shownValueMax) == string(value)
+	if c.Version <= 1 || isShown && !h.diff {
+		return ""
+	}
+	if len(changes) > 1 {
+		return shortDiff(kvjson.Join(changes[1].Value, changes[1].ValueBase64), value, c.Revision)
+	}
+	var before []byte
+	if err := h.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		before, err = valueBefore(ctx, client, &kv.KeyValue{Key: key, ModRevision: c.Revision})
+		return err
+	}); err != nil {
+		return "    (" + term.OneLine(err) + ")\n"
+	}
+	return shortDiff(before, value, c.Revision)
 }
 
 func (h *historyCommand) rangeCells(c *kvjson.Change) string {
@@ -121,11 +162,16 @@ func (h *historyCommand) rangeCells(c *kvjson.Change) string {
 	return notation.Grouped(c.Puts) + "\t" + notation.Grouped(c.Deletes) + "\t" + keys
 }
 
-func versionCells(c *kvjson.Change) string {
+func versionCells(c *kvjson.Change, decodes bool) string {
 	if c.Deletes > 0 {
 		return "delete\t-"
 	}
-	value := term.Shortened(term.Printable(kvjson.Join(c.Value, c.ValueBase64)), shownValueMax)
+	whole := kvjson.Join(c.Value, c.ValueBase64)
+	if object, ok := valuetext.Kubernetes(whole); ok && decodes {
+		whole = fmt.Appendf(nil, "(%s %s, %s)", object.APIVersion, object.Kind,
+			notation.Size(int64(len(whole))))
+	}
+	value := term.Shortened(term.Printable(whole), shownValueMax)
 	if c.Lease != 0 {
 		value += fmt.Sprintf("  (lease %d)", int64(c.Lease))
 	}

@@ -78,7 +78,7 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 	if err := os.WriteFile(file, []byte("k=1\nk=2\nk=3\nk=4\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for after := range 3 {
+	for after := range 4 {
 		store := kvfake.New()
 		putKey(t, store, "k")
 		endpoints, resume := pausedNode(t, store, after)
@@ -87,7 +87,7 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 		resume()
 		got, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PointRange([]byte("k"))})
 		warned := strings.Contains(errs, "may still take effect")
-		if code != 0 || err != nil || !warned || string(got.KVs[0].Value) != "4" {
+		if code != 0 || err != nil || warned != (after > 0) || string(got.KVs[0].Value) != "4" {
 			t.Errorf("paused after %d: %d, %q; %+v, %v", after, code, errs, got.KVs, err)
 		}
 	}

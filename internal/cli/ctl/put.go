@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 type putCommand struct {
@@ -19,6 +20,7 @@ type putCommand struct {
 	output *term.Choice
 	file   string
 	lease  string
+	ttl    string
 }
 
 func newPut() *cobra.Command {
@@ -34,7 +36,7 @@ write -- before the key.`,
   date | miruvor put now -
   miruvor put lock me --if-absent
   miruvor put -- note --draft
-  miruvor put session/ann here --lease 81`,
+  miruvor put session/ann here --ttl 10m`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: p.run,
 	}
@@ -43,6 +45,7 @@ write -- before the key.`,
 	term.AddPath(cmd.Flags(), &p.file, "file", "",
 		"the file that holds the value, - for standard input")
 	cmd.Flags().StringVar(&p.lease, "lease", "", "attach the key to this lease")
+	cmd.Flags().StringVar(&p.ttl, "ttl", "", "delete the key after this time, such as 60 or 10m")
 	cmd.Flags().BoolVar(&p.absent, "if-absent", false, "only if there is no such key")
 	addRevisionCondition(cmd, &p.condition)
 	term.AddChoice(cmd, p.output, "output", "o", "output format")
@@ -68,16 +71,42 @@ func (p *putCommand) run(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
+	var grant kv.LeaseGrantRequest
+	if cmd.Flags().Changed("ttl") {
+		if grant.TTL, err = notation.TTL(p.ttl); err != nil {
+			return term.Usagef("--ttl is %q, %v", p.ttl, err)
+		}
+		if put.Lease != 0 {
+			return term.Usagef("--ttl makes a lease, so it excludes --lease")
+		}
+	}
 	return p.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-		resp, err := client.Txn(ctx, p.guard(key, kv.Op{Put: put}))
-		if err != nil {
-			return noLease(put.Lease, err)
-		}
-		if !resp.Succeeded {
-			return p.refused(p.Show(key), &resp)
-		}
-		return p.answer(cmd.OutOrStdout(), resp.Revision, resp.Results[0].Put.Version)
+		return p.put(ctx, cmd.OutOrStdout(), client, put, grant)
 	})
+}
+
+// put puts a key, with a new lease if grant has a time to live.
+func (p *putCommand) put(
+	ctx context.Context, out io.Writer, store kv.Store, put *kv.PutRequest,
+	grant kv.LeaseGrantRequest,
+) error {
+	if grant.TTL > 0 {
+		lease, err := store.LeaseGrant(ctx, grant)
+		if put.Lease = lease.ID; err != nil {
+			return err
+		}
+	}
+	resp, err := store.Txn(ctx, p.guard(put.Key, kv.Op{Put: put}))
+	if err != nil {
+		return noLease(put.Lease, err)
+	}
+	if resp.Succeeded {
+		return p.answer(out, resp.Revision, resp.Results[0].Put.Version)
+	}
+	if grant.TTL > 0 {
+		_, _ = store.LeaseRevoke(ctx, put.Lease) // or else it expires
+	}
+	return p.refused(p.Show(put.Key), &resp)
 }
 
 // value returns the value from the argument, the file or standard input.

@@ -23,6 +23,8 @@ import (
 const (
 	EndpointDefault = "127.0.0.1:2379"
 	timeoutDefault  = 10 * time.Second
+	// patience is the time after which an endpoint counts as frozen.
+	patience = time.Second
 	// causeTimeout is the time to ask for the cause after a request has timed out.
 	causeTimeout = 300 * time.Millisecond
 )
@@ -33,6 +35,7 @@ type Remote struct {
 	timeout   time.Duration
 	tls       clientFlags
 	signIn    signIn
+	context   contextFlag
 	// causeTimeout is the constant, except in tests.
 	causeTimeout time.Duration
 }
@@ -49,23 +52,28 @@ func AddRemote(cmd *cobra.Command) *Remote {
 		"how long to wait for an answer")
 	r.tls.add(cmd)
 	r.signIn.add(cmd)
+	r.context.add(cmd)
 	cmd.Flags().SetNormalizeFunc(etcdctlFlag)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		getenv, err := r.context.apply(cmd)
+		if err != nil {
+			return err
+		}
 		if !endpoints.given {
 			if err := checkEndpointsVariable(os.Environ()); err != nil {
 				return err
 			}
-			if given := notation.List(term.Variable(os.Getenv(term.EndpointsEnv))); len(given) > 0 {
+			if given := notation.List(term.Variable(getenv(term.EndpointsEnv))); len(given) > 0 {
 				r.endpoints = given
 			}
 		}
 		if err := endpoints.checkSplit(args); err != nil {
 			return err
 		}
-		if err := r.tls.complete(os.Getenv); err != nil {
+		if err := r.tls.complete(getenv); err != nil {
 			return term.Usage(err)
 		}
-		if err := r.signIn.complete(cmd); err != nil {
+		if err := r.signIn.complete(cmd, getenv); err != nil {
 			return err
 		}
 		return cmp.Or(checkScope(cmd, args, r.signIn.tenant), r.check())
@@ -104,7 +112,7 @@ func (r *Remote) open() (*httpclient.Client, error) {
 func (r *Remote) options(endpoints ...string) httpclient.Options {
 	return httpclient.Options{
 		Endpoints: endpoints, TLS: r.tls.config, User: r.signIn.user, Password: r.signIn.password,
-		Tenant: r.signIn.tenant,
+		Tenant: r.signIn.tenant, Patience: min(patience, r.timeout/4),
 	}
 }
 

@@ -31,7 +31,7 @@ var scopes = map[string]scope{
 	"du": inTenant, "history": inTenant, "undo": inTenant, "alarm": inTenant, "bench": inTenant,
 	"backup": inTenant, "import": inTenant, "promote": inTenant, "shell": inTenant,
 	"status": inTenant, "top": inTenant, "slow": inTenant,
-	"node list": inTenant, "shard list": inTenant,
+	"context": inTenant, "dashboard": inTenant, "node list": inTenant, "shard list": inTenant,
 
 	"tenant": inArgument,
 

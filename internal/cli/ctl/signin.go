@@ -26,17 +26,17 @@ func (s *signIn) add(cmd *cobra.Command) {
 }
 
 // complete reads the environment variables, and asks for a missing password.
-func (s *signIn) complete(cmd *cobra.Command) error {
+func (s *signIn) complete(cmd *cobra.Command, getenv func(string) string) error {
 	if s.user == "" {
-		s.user = term.Variable(os.Getenv(term.EnvName("user")))
+		s.user = term.Variable(getenv(term.EnvName("user")))
 	}
 	if !cmd.Flags().Changed("tenant") {
-		s.tenant = term.Variable(os.Getenv(term.EnvName("tenant")))
+		s.tenant = term.Variable(getenv(term.EnvName("tenant")))
 	} else if strings.TrimSpace(s.tenant) == "" {
 		return term.Usagef(`--tenant is empty; "default" names the keys outside all tenants`)
 	}
 	if s.password == "" {
-		s.password = os.Getenv(term.EnvName("password"))
+		s.password = getenv(term.EnvName("password"))
 	}
 	name, password := term.SplitUser(s.user)
 	if password != "" {

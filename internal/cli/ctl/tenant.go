@@ -29,13 +29,9 @@ certificate of a client decides its tenant, so authentication must be enabled.`,
 }
 
 // tenantCommand has the common parts of the commands for tenants.
-type tenantCommand struct {
-	userCommand
-	json bool
-}
+type tenantCommand struct{ userCommand }
 
 func (c *tenantCommand) addTo(cmd *cobra.Command, args int) *cobra.Command {
-	cmd.Flags().BoolVar(&c.json, "json", false, "the same as --output json")
 	c.userCommand.addTo(cmd, args).Args = cobra.MatchAll(cobra.ExactArgs(args), hasName)
 	return cmd
 }
@@ -57,7 +53,7 @@ func showTenant[T any](
 		switch {
 		case err != nil:
 			return err
-		case c.json || c.output.Value == term.OutputJSON:
+		case c.output.Value == term.OutputJSON:
 			return term.PrintJSON(cmd.OutOrStdout(), answer)
 		}
 		return text(cmd.OutOrStdout(), answer)
@@ -208,7 +204,11 @@ with it. Its other users may do nothing until they get another tenant.`,
 				}
 			}
 			return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-				return client.DeleteTenant(ctx, args[0])
+				err := client.DeleteTenant(ctx, args[0])
+				if err == nil && term.CanAsk(cmd) {
+					fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: deleted the tenant", args[0])
+				}
+				return err
 			})
 		},
 	}, 1)

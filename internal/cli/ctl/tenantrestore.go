@@ -105,30 +105,39 @@ func (c *restoreCommand) openConfirmed(
 func newTenantRewind() *cobra.Command {
 	c := &restoreCommand{}
 	cmd := c.addTo(&cobra.Command{
-		Use:   "rewind NAME --to REVISION|TIME",
+		Use:   "rewind NAME --revision REVISION | --at TIME",
 		Short: "Return a tenant to an earlier revision or time",
 		Long: `Give a tenant the keys that it had earlier, as far back as its last compaction.
 All later writes are lost; miruvor backup --tenant saves them first. The revision grows
 by 10 million and is compacted, so that clients list again.`,
-		Example: `  miruvor tenant rewind shop --to 81233
-  miruvor tenant rewind kube1 --to '3 minutes ago'`,
+		Example: `  miruvor tenant rewind shop --revision 81233
+  miruvor tenant rewind kube1 --at '3 minutes ago'`,
 		RunE: c.rewind,
 	}, 1)
-	cmd.Flags().StringVar(&c.to, "to", "", "a revision, or a time such as 14:30 or '90s ago'")
+	flags := cmd.Flags()
+	flags.Int64("revision", 0, "the revision to return to")
+	c.at = term.AddAt(cmd, "the time to return to")
+	flags.StringVar(&c.to, "to", "", "--revision or --at")
+	flags.Lookup("to").Hidden = true
+	cmd.MarkFlagsMutuallyExclusive("revision", "at", "to")
 	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
 func (c *restoreCommand) rewind(cmd *cobra.Command, args []string) error {
-	var at term.At
-	query := url.Values{}
+	at, query := c.at, url.Values{}
+	if cmd.Flags().Changed("revision") {
+		c.to = cmd.Flag("revision").Value.String()
+	}
 	rev, notNumber := strconv.ParseInt(c.to, 10, 64)
 	if notNumber == nil && rev > 0 {
 		query.Set("revision", strconv.FormatInt(rev, 10))
-	} else if notNumber == nil || c.to == "" {
-		return term.Usagef("--to needs a revision from 1 on, or a time")
-	} else if err := at.Set(c.to); err != nil {
-		return term.Usagef("--to is %q, %v", c.to, err)
+	} else if notNumber == nil || c.to == "" && !at.Given() {
+		return term.Usagef("give a --revision from 1 on, or a time with --at")
+	} else if c.to != "" {
+		if err := at.Set(c.to); err != nil {
+			return term.Usagef("--to is %q, %v", c.to, err)
+		}
 	}
 	err := at.Resolve(cmd, &rev, func() (m timeline.Moment, err error) {
 		err = c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
@@ -181,7 +190,7 @@ func (c *restoreCommand) run(cmd *cobra.Command, job httpclient.Job, fields ...t
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: the file does not say whose keys it "+
 			"has; check that they are this tenant's")
 	}
-	if c.json || c.output.Value == term.OutputJSON {
+	if c.output.Value == term.OutputJSON {
 		return term.PrintJSON(cmd.OutOrStdout(), t)
 	}
 	fields = append(fields, []term.Field{

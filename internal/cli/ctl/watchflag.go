@@ -86,17 +86,18 @@ func repeat(ctx context.Context, every time.Duration, show func(context.Context)
 // showScreen replaces a terminal's content by as much of text as fits. To other outputs
 // it appends text.
 func showScreen(out io.Writer, text string) error {
-	file, ok := out.(*os.File)
+	file, ok := term.Raw(out).(*os.File)
 	if !ok || !term.IsTerminal(out) {
 		_, err := fmt.Fprintln(out, text)
 		return err
 	}
+	text = term.Escaped(text)
 	if width, height, err := xterm.GetSize(int(file.Fd())); err == nil && height > 1 {
 		text = fitted(text, max(width, 1), height-1)
 	}
 	const home, clearBelow, clearRight = "\x1b[H", "\x1b[J", "\x1b[K"
 	text = strings.ReplaceAll(text, "\n", clearRight+"\r\n") // the terminal may be raw
-	_, err := fmt.Fprint(out, home, text, clearBelow)
+	_, err := fmt.Fprint(file, home, text, clearBelow)
 	return err
 }
 

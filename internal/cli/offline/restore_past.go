@@ -62,6 +62,14 @@ func OpenTenantAt(cmd *cobra.Command, place, tenant string, at *term.At) (*term.
 	return in, err
 }
 
+// OpenPast builds a backup as of a revision, in a temporary file.
+func OpenPast(
+	cmd *cobra.Command, past archive.Past, place string, at kv.Revision,
+) (*term.Input, error) {
+	in, _, err := replay(cmd, past, place, at, os.TempDir())
+	return in, err
+}
+
 // replay writes a backup as of a revision to a temporary file in dir.
 func replay(
 	cmd *cobra.Command, past archive.Past, place string, at kv.Revision, dir string,

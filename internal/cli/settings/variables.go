@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/cli/contexts"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -53,7 +54,7 @@ func (s *Settings) checkVariables(variables map[string]string, given map[string]
 var ownVariables = []string{
 	term.EndpointsEnv, term.FromUserEnv, term.EnvName("user"), term.EnvName("password"),
 	term.EnvName("cacert"), term.EnvName("cert"), term.EnvName("key"), term.EnvName("tenant"),
-	term.DecryptWithEnv, archive.CredentialsEnv,
+	term.DecryptWithEnv, archive.CredentialsEnv, term.EnvName("context"), contexts.PathEnv,
 }
 
 // Unread returns the variables that match flags of cmd, which reads no variables, each

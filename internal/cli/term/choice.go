@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Choice is a flag whose value is one of a few words.
@@ -43,9 +45,20 @@ func (c choiceValue) Set(word string) error {
 	return nil
 }
 
-// AddChoice adds c to the flags of cmd.
+// AddChoice adds c to the flags of cmd. With an --output that can be JSON comes --json.
 func AddChoice(cmd *cobra.Command, c *Choice, name, shorthand, usage string) {
 	ChoiceVar(cmd, &c.Value, c.words, name, shorthand, usage)
+	if name != "output" || !slices.Contains(c.words, OutputJSON) {
+		return
+	}
+	cmd.Flags().BoolFunc("json", "the same as --output json", func(text string) error {
+		wanted, err := notation.Bool(text)
+		if wanted {
+			err = cmd.Flags().Set(name, OutputJSON)
+		}
+		return err
+	})
+	cmd.Flags().Lookup("json").Hidden = true // the help has --output
 }
 
 // ChoiceVar adds a flag that sets *value to one of words, with shell completion.

@@ -11,20 +11,24 @@ import (
 	"golang.org/x/term"
 )
 
-// CanAsk reports whether a person sees the command's questions, and can answer them.
+// CanAsk reports whether a person can answer the command's questions, wherever its output goes.
 func CanAsk(cmd *cobra.Command) bool {
 	in, ok := cmd.InOrStdin().(*os.File)
-	return ok && IsTerminal(in) && (IsTerminal(cmd.ErrOrStderr()) || IsTerminal(cmd.OutOrStdout()))
+	return ok && IsTerminal(in)
 }
 
-// Confirm asks a question if CanAsk. It returns an error unless the answer is yes.
+// Confirm asks a question of one or more lines if CanAsk. Any answer but yes is an error.
 func Confirm(cmd *cobra.Command, question string) error {
 	if !CanAsk(cmd) {
 		return nil
 	}
-	in, out := cmd.InOrStdin().(*os.File), cmd.ErrOrStderr()
-	if !IsTerminal(out) {
-		out = cmd.OutOrStdout()
+	in := cmd.InOrStdin().(*os.File)
+	out, end := screenOf(cmd, in)
+	defer end()
+	question = Escaped(question)
+	lastLine := strings.LastIndexByte(question, '\n') + 1
+	if _, err := io.WriteString(out, question[:lastLine]); err != nil {
+		return err
 	}
 	// In raw mode Ctrl-C ends the read. A signal would leave it to take the shell's next line.
 	before, err := term.MakeRaw(int(in.Fd()))
@@ -37,7 +41,7 @@ func Confirm(cmd *cobra.Command, question string) error {
 		line, err := term.NewTerminal(struct {
 			io.Reader
 			io.Writer
-		}{in, out}, question+" [y/N] ").ReadLine()
+		}{in, out}, question[lastLine:]+" [y/N] ").ReadLine()
 		if err != nil {
 			fmt.Fprint(out, "\r\n")
 		}
@@ -52,4 +56,19 @@ func Confirm(cmd *cobra.Command, question string) error {
 		}
 		return nil
 	}
+}
+
+// screenOf returns an output that the person at the terminal in sees. The caller calls end.
+func screenOf(cmd *cobra.Command, in *os.File) (_ io.Writer, end func()) {
+	for _, out := range []io.Writer{cmd.ErrOrStderr(), cmd.OutOrStdout()} {
+		if IsTerminal(out) {
+			return Raw(out), func() {}
+		}
+	}
+	for _, path := range []string{"/dev/tty", "CONOUT$"} {
+		if out, err := os.OpenFile(path, os.O_WRONLY, 0); err == nil {
+			return out, func() { _ = out.Close() }
+		}
+	}
+	return in, func() {}
 }

@@ -27,29 +27,9 @@ func PrintLines[T any](out io.Writer, items []T, line func(T) string) error {
 
 // PrintJSON prints v on one line.
 func PrintJSON(out io.Writer, v any) error {
-	var line strings.Builder
-	encoder := json.NewEncoder(&line)
+	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(v); err != nil {
-		return err
-	}
-	text := line.String()
-	if IsTerminal(out) {
-		text = escapeControls(text)
-	}
-	_, err := io.WriteString(out, text)
-	return err
-}
-
-// rawControls are the controls that JSON leaves as they are: C1, and those that reorder text.
-var rawControls = regexp.MustCompile(`[\x7f-\x9f\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
-
-// escapeControls returns the same JSON in a form on which no terminal acts.
-func escapeControls(text string) string {
-	return rawControls.ReplaceAllStringFunc(text, func(control string) string {
-		r, _ := utf8.DecodeRuneInString(control)
-		return fmt.Sprintf(`\u%04x`, r)
-	})
+	return encoder.Encode(v)
 }
 
 // LineMax is the minimum width of a terminal.

@@ -35,7 +35,7 @@ type Screen struct {
 
 func NewScreen(out io.Writer) *Screen {
 	s := &Screen{Out: out}
-	if file, ok := out.(*os.File); ok && IsTerminal(out) {
+	if file, ok := Raw(out).(*os.File); ok && IsTerminal(out) {
 		s.width = func() int {
 			width, _, err := term.GetSize(int(file.Fd()))
 			if err != nil || width <= 0 {
@@ -54,7 +54,7 @@ func (s *Screen) Write(p []byte) (int, error) {
 	if s.line == "" {
 		return s.Out.Write(p)
 	}
-	_, err := fmt.Fprint(s.Out, clearLine, string(p), s.line) // in one write
+	_, err := fmt.Fprint(Raw(s.Out), clearLine, Escaped(string(p)), s.line) // in one write
 	return len(p), err
 }
 
@@ -74,8 +74,8 @@ func (s *Screen) Show(state, numbers string) {
 		}
 		return
 	}
-	s.line = Shortened(text, max(s.width()-1, 1))
-	fmt.Fprint(s.Out, clearLine, s.line)
+	s.line = Shortened(Escaped(text), max(s.width()-1, 1))
+	fmt.Fprint(Raw(s.Out), clearLine, s.line)
 }
 
 // End keeps the status line; later output is below it.

@@ -13,7 +13,7 @@ import (
 
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
+	file, ok := Raw(w).(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
@@ -30,7 +30,7 @@ func NewMeter(w io.Writer, what string, total int64) *Meter {
 		return &Meter{}
 	}
 	return &Meter{progressbar.NewOptions64(total,
-		progressbar.OptionSetWriter(w),
+		progressbar.OptionSetWriter(Raw(w)),
 		progressbar.OptionSetDescription(what),
 		progressbar.OptionShowCount(),
 		progressbar.OptionShowIts(),
@@ -82,7 +82,7 @@ func NewStatusLine(w io.Writer) *StatusLine {
 	if !IsTerminal(w) {
 		return &StatusLine{}
 	}
-	return &StatusLine{out: w}
+	return &StatusLine{out: Raw(w)}
 }
 
 // Show replaces the line's text.
@@ -90,7 +90,7 @@ func (l *StatusLine) Show(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.out != nil {
-		fmt.Fprint(l.out, clearLine, text)
+		fmt.Fprint(l.out, clearLine, Escaped(text))
 	}
 }
 

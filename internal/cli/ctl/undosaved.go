@@ -1,0 +1,130 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/cli/offline"
+	"github.com/miruvor/miruvor/internal/inspect"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+)
+
+// readBackups finds a compacted span in the backups. Its error continues a sentence.
+func (u *undoCommand) readBackups(cmd *cobra.Command) error {
+	store := storeWithTimeout{u.client, u.timeout}
+	if t := u.signIn.tenant; t != "" && t != auth.DefaultTenant {
+		return errors.New("a tenant's come back by miruvor tenant restore")
+	}
+	status, err := store.Status(cmd.Context())
+	if err != nil {
+		return fmt.Errorf("the backups can't be found: %w", err)
+	}
+	if u.from == "" && status.Backups != nil {
+		u.from = status.Backups.To
+	}
+	if u.from == "" {
+		return errors.New("the node names no backups: give their place with --from")
+	}
+	past, err := archive.FindPastOf(cmd.Context(), u.from, &status)
+	if err != nil {
+		return fmt.Errorf("the backups can't be read: %w; --from names their place", err)
+	}
+	if past.Identities, err = offline.Identities(cmd); err != nil {
+		return fmt.Errorf("the backups can't be decrypted: %w", err)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: revision %d is compacted; reading the backups in %s\n",
+		int64(u.req.Revision-1), u.from)
+	file, err := offline.OpenPast(cmd, past, u.from, u.req.Revision-1)
+	if err != nil {
+		return fmt.Errorf("the backups lack them: %w. miruvor backup list has the revisions of "+
+			"the backups; a span may begin right after each", err)
+	}
+	defer file.Close()
+	if u.saved, err = inspect.CompareBackup(cmd.Context(), store, u.req, u.from, file); err != nil {
+		return fmt.Errorf("the backups can't be used: %w", err)
+	}
+	u.saved.DeletedLater = (&laterDeletions{u, past}).find
+	return nil
+}
+
+// laterDeletions searches the cluster's history, and that of the backups before it.
+type laterDeletions struct {
+	*undoCommand
+	past archive.Past
+}
+
+// find is inspect.SavedSpan.DeletedLater.
+func (d *laterDeletions) find(
+	ctx context.Context, keys [][]byte, after kv.Revision,
+) (map[string]kv.Revision, error) {
+	found := map[string]kv.Revision{}
+	if len(keys) == 0 {
+		return found, nil
+	}
+	newest, floor, err := d.lastDeletion(ctx, d.req.Range())
+	for _, key := range keys {
+		if found[string(key)] = 0; err == nil && newest > after {
+			found[string(key)], floor, err = d.lastDeletion(ctx, kv.PointRange(key))
+		}
+	}
+	if err == nil && after+1 < floor {
+		err = d.findSaved(ctx, found, after, floor)
+	}
+	for key, revision := range found {
+		if revision <= after {
+			delete(found, key)
+		}
+	}
+	return found, err
+}
+
+// lastDeletion returns the last revision that has deleted any of some keys, 0 if the cluster's
+// history has none; and the revision at which that begins.
+func (d *laterDeletions) lastDeletion(
+	ctx context.Context, keys kv.Range,
+) (revision, floor kv.Revision, _ error) {
+	query, err := reportQuery(keys, 1)
+	if err != nil {
+		return 0, 0, err
+	}
+	query.Set("deletes", "true")
+	var report kvjson.History
+	err = d.client.Run(ctx, httpclient.Job{
+		Method: http.MethodGet, Path: "/v1/history", Query: query, SilenceMax: d.timeout,
+		Progress: func(kvjson.JobProgress) {},
+	}, &report)
+	if len(report.Changes) > 0 {
+		revision = report.Changes[0].Revision
+	}
+	return revision, report.Compacted, err
+}
+
+// findSaved raises the revisions of found by the deletions between two revisions.
+func (d *laterDeletions) findSaved(
+	ctx context.Context, found map[string]kv.Revision, after, floor kv.Revision,
+) error {
+	reached, hasGap := after, false
+	err := d.past.Changes(ctx, after+1, func(e *kv.Event) error {
+		reached = e.KV.ModRevision
+		if known, isWanted := found[string(e.KV.Key)]; isWanted && e.Deleted {
+			found[string(e.KV.Key)] = max(known, reached)
+		}
+		return ctx.Err()
+	}, func(from, until kv.Revision) { hasGap = hasGap || from+1 < floor && until > after })
+	if err == nil && (hasGap || reached+1 < floor) {
+		err = fmt.Errorf("they lack some changes before revision %d", int64(floor))
+	}
+	if err != nil {
+		return kv.Because(kv.ErrCompacted, "the backups can't tell which keys were deleted after "+
+			"the span: %v. A span without an end restores those too", err)
+	}
+	return nil
+}
