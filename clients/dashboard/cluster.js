@@ -69,6 +69,7 @@ export async function startCluster(flags = []) {
   return {
     url: urls[0],
     urls,
+    program,
     /** @param {number} i */
     stopNode: (i) => kill(nodes[i]),
     async close() {

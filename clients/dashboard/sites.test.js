@@ -1,6 +1,8 @@
 // What pages of other sites can do to a node on this machine, in a real browser.
 
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { after, test } from 'node:test'
 import { startBrowser } from './browser.js'
@@ -9,7 +11,16 @@ import { listen, startCluster } from './cluster.js'
 // The browser resolves this name to loopback, as one does whose site changes its DNS entry.
 const rebound = 'rebound.example'
 
-const cluster = await startCluster()
+/** @type {import('node:http').RequestListener} */
+const emptyPage = (_, response) => {
+  response.setHeader('Content-Type', 'text/html')
+  response.end('<!doctype html><title>another site</title>')
+}
+const listed = createServer(emptyPage)
+const listedURL = `http://${await listen(listed)}/`
+after(() => listed.close())
+
+const cluster = await startCluster([`--cors-origins=${listedURL}`])
 const browser = await startBrowser([`--host-resolver-rules=MAP ${rebound} 127.0.0.1`])
 after(() => Promise.all([browser.close(), cluster.close()]))
 await fetch(`${cluster.url}v1/kv/secret`, { method: 'PUT', body: 'kept' })
@@ -50,10 +61,7 @@ test('a name that leads to this machine (DNS rebinding)', async () => {
 })
 
 test('a page from another port', async (t) => {
-  const site = createServer((_, response) => {
-    response.setHeader('Content-Type', 'text/html')
-    response.end('<!doctype html><title>another site</title>')
-  })
+  const site = createServer(emptyPage)
   const address = await listen(site)
   t.after(() => site.close())
   const page = await browser.newPage()
@@ -63,4 +71,27 @@ test('a page from another port', async (t) => {
   const [status] = await request(page, `${cluster.url}v1/kv/secret`, {})
   assert.equal(status, 0) // the browser keeps the answer from the page
   assert.equal(await secret(), 'kept')
+})
+
+test('a page from a site in --cors-origins', async () => {
+  const page = await browser.newPage()
+  await page.goto(listedURL)
+  const put = { method: 'PUT', body: 'mine', headers: { 'If-None-Match': '*' } }
+  assert.deepEqual(await request(page, `${cluster.url}v1/kv/own?ttl=10m`, put), [201, ''])
+  const lease = await page.evaluate(
+    async (url) => (await fetch(url)).headers.get('Miruvor-Lease'),
+    `${cluster.url}v1/kv/own`,
+  )
+  assert.match(lease ?? '', /^\d+$/)
+})
+
+test('miruvor dashboard serves only the browser with its link', async (t) => {
+  const proxy = spawn(cluster.program, ['dashboard', `--endpoints=${cluster.urls.join(',')}`])
+  t.after(() => proxy.kill())
+  const link = String((await once(proxy.stdout, 'data'))[0]).trim()
+  const page = await browser.newPage()
+  await page.goto(`${link}#/keys`)
+  await page.getByText('secret').first().waitFor()
+  assert.deepEqual(await request(page, 'v1/kv/proxied', { method: 'PUT', body: '1' }), [201, ''])
+  assert.equal((await page.goto(new URL('/v1/kv/secret', link).href))?.status(), 403)
 })
