@@ -90,8 +90,9 @@ func (u *undoCommand) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	defer u.client.Close()
 	var shown map[kvjson.UndoAction]int64
-	isJSON := u.output.Value == term.OutputJSON
-	if u.dryRun || !u.yes && (!isJSON || term.CanAsk(cmd)) {
+	shows := !u.yes && (u.output.Value != term.OutputJSON || term.CanAsk(cmd))
+	again := "the same command"
+	if isOpen := u.req.Last == kv.RevisionMax; u.dryRun || shows || isOpen {
 		plan, err := u.undo(cmd, true)
 		if err != nil {
 			return err
@@ -99,16 +100,21 @@ func (u *undoCommand) run(cmd *cobra.Command, args []string) (err error) {
 		if u.dryRun || writesOf(plan) == 0 {
 			return u.answer(cmd, plan, nil)
 		}
-		if shown, err = u.confirm(cmd, plan); err != nil {
-			return err
+		if shows {
+			if shown, err = u.confirm(cmd, plan); err != nil {
+				return err
+			}
 		}
-		u.req.Last = plan.Last // what is written from now on is not in the plan
+		// What is written from now on is not in the plan, nor in a second attempt.
+		if u.req.Last = plan.Last; isOpen {
+			again += fmt.Sprintf(" with --until %d", int64(max(plan.Last, plan.Undoes)))
+		}
 	}
 	done, err := u.undo(cmd, false)
 	if err != nil {
 		if !backup.IsFinal(err) || errors.Is(err, kv.ErrStopped) {
-			fmt.Fprintln(cmd.ErrOrStderr(),
-				"miruvor: some keys may be restored; the same command does the rest")
+			fmt.Fprintf(cmd.ErrOrStderr(),
+				"miruvor: some keys may be restored; %s does the rest\n", again)
 		}
 		return err
 	}
