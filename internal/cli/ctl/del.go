@@ -156,15 +156,14 @@ func (d *delCommand) preview(
 		return term.PrintJSON(out,
 			map[string]any{"revision": resp.Revision, "deleted": found.Count, "dry_run": true})
 	}
-	text := "it would delete " + countOfKeys(found.Count) + "\n"
+	lines := []string{"it would delete " + countOfKeys(found.Count)}
 	for _, pair := range found.KVs {
-		text += "  " + d.Show(pair.Key) + "\n"
+		lines = append(lines, "  "+d.Show(pair.Key))
 	}
 	if found.More {
-		text += "  …\n"
+		lines = append(lines, "  …")
 	}
-	_, err = io.WriteString(out, text+"nothing was changed\n")
-	return err
+	return printColumns(out, append(lines, "nothing was changed"))
 }
 
 // request returns the request. shown is the key as text, if there is a single one.
