@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -63,12 +64,15 @@ type Probe struct {
 	Long bool
 }
 
-// Padding returns the bytes to send with the probe.
+// Padding returns the bytes to send with the probe. They are random, or a link that compresses
+// would make one short packet of them.
 func (p Probe) Padding() []byte {
 	if !p.Long {
 		return nil
 	}
-	return make([]byte, longProbeBytes)
+	padding := make([]byte, longProbeBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(padding) // it never fails
+	return padding
 }
 
 // NewMonitor returns the monitor of a process that starts.
