@@ -22,6 +22,7 @@ func (t *thread) stopForOldCopy() {
 	if reason == nil {
 		return
 	}
+	t.worker.Abandon()
 	switch err, _ := reason.(error); {
 	case errors.Is(err, replica.ErrOldCopy):
 		t.node.fail(fmt.Errorf("%w. Probably %s is an old copy, such as a snapshot of a volume, "+

@@ -67,6 +67,22 @@ func TestOldCopyFailsWithAdvice(t *testing.T) {
 	})
 }
 
+// TestFailureAmidAComparison: the pass that finds an old copy has opened a view, and never returns
+// it. The engine still closes without an error.
+func TestFailureAmidAComparison(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitAll()
+	n := c.nodes[0]
+	n.threads.get()[0].inbox.put(input{run: func(now wire.Instant, w *worker.Worker) {
+		applied, _ := replica.AppliedIn(n.engine, kv.SystemShard)
+		ask := &wire.Compare{Op: wire.CompareAsk, Replica: 1, Index: applied}
+		w.Receive(now, n.self.ID, replica.CompareSend(n.self.ID, kv.SystemShard, ask).Message)
+		panic(replica.ErrOldCopy)
+	}})
+	c.awaitFailure(0, replica.ErrOldCopy, "miruvor rebuild")
+}
+
 // TestOtherHistoryFailsWithAdvice: two nodes go on from old copies, then the third comes back.
 func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 	t.Parallel()

@@ -64,6 +64,19 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	return eff, busy || w.revisions.requestedLocally || working
 }
 
+// Abandon ends a worker after a panic. It closes the views of the jobs that no pass has returned.
+func (w *Worker) Abandon() {
+	for _, s := range w.out.Streams {
+		_ = s.View.Close()
+	}
+	for _, job := range w.out.Hashes {
+		_ = job.View.Close()
+	}
+	for _, job := range w.out.Asides {
+		_ = job.View.Close()
+	}
+}
+
 // pendingEffects are the effects that the next pass returns. returned are those of the last one.
 type pendingEffects struct {
 	Effects
