@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -95,15 +96,28 @@ func (c *claim) checkImports(ctx context.Context) error {
 	req := kv.RangeRequest{Range: kv.PrefixRange([]byte(kv.ImportMarks)), KeysOnly: true}
 	return eachPage(ctx, c.from, req, func(marks []kv.KeyValue) error {
 		for i := range marks {
-			key := marks[i].Key
-			if kv.PrefixRange(key[len(kv.ImportMarks):]).Overlaps(kv.PrefixRange(c.fill.Prefix)) {
-				return fmt.Errorf("%w; let it finish, or abandon it with miruvor del --hex %x",
-					errImporting, key)
+			prefix := marks[i].Key[len(kv.ImportMarks):]
+			if kv.PrefixRange(prefix).Overlaps(kv.PrefixRange(c.fill.Prefix)) {
+				return fmt.Errorf("%w; let it finish, or run miruvor import --abandon%s",
+					errImporting, prefixFlag(prefix))
 			}
 		}
 		return nil
 	})
 }
+
+// prefixFlag returns the flags that name a prefix, in a form that any shell takes literally.
+func prefixFlag(prefix []byte) string {
+	switch {
+	case len(prefix) == 0:
+		return ""
+	case plainPrefix.Match(prefix):
+		return " --prefix " + string(prefix)
+	}
+	return fmt.Sprintf(" --hex --prefix %x", prefix)
+}
+
+var plainPrefix = regexp.MustCompile(`^[\w/.:-]+$`)
 
 // Before the pause, a claim catches up until a round is short, or for so many rounds.
 const (

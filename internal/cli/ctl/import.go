@@ -36,7 +36,7 @@ FILE needs free space for the data twice where temporary files are (TMPDIR).
 
 To continue an import that ended early, run the same command again: its position is
 stored in a key of the target until the import has finished. Keys start at version 1
-and get new revisions, above those of the source.
+and get new revisions, above those of the source. --abandon gives up an unfinished import.
 
 To cut over: run with --follow until the lag is small. Stop what writes to etcd.
 End the import with Ctrl-C, and run it with --until-idle 5s --verify: when that
@@ -47,7 +47,7 @@ type importCommand struct {
 	*term.KeySyntax
 	from               sourceFlags
 	prefix, fromTenant string
-	dryRun             bool
+	dryRun, abandons   bool
 	options            etcdimport.Options
 	output             *term.Choice
 }
@@ -79,6 +79,8 @@ func newImport() *cobra.Command {
 	flags.BoolVar(&o.Overwrite, "overwrite", false,
 		"replace the target's keys, and delete those that the\nsource does not have")
 	flags.BoolVar(&m.dryRun, "dry-run", false, "list the keys that would change, and change none")
+	flags.BoolVar(&m.abandons, "abandon", false,
+		"give up the unfinished import of --prefix; its keys stay")
 	flags.BoolVar(&o.Verify, "verify", false, "compare all keys of both sides at the end")
 	flags.DurationVar(&o.RetryFor, "retry", 10*time.Minute,
 		"how long to retry when either side does not answer")
@@ -166,6 +168,11 @@ func (m *importCommand) check(args []string) error {
 		refuse("--dry-run compares once: leave out --follow and --until-idle")
 	}
 	switch {
+	case m.abandons:
+		if len(args)+len(m.from.endpoints) > 0 || m.dryRun || o.Follow || o.Overwrite || o.Verify {
+			refuse("--abandon takes no source, and no --dry-run, --follow, --until-idle, " +
+				"--overwrite or --verify; --prefix and --tenant choose the import")
+		}
 	case len(args) == 0:
 		if err := m.from.check(); err != nil {
 			problems = append(problems, err)
@@ -198,16 +205,19 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	defer target.Close()
+	o := m.options
+	o.To, o.Prefix, o.RequestTimeout = target, prefix, m.timeout
+	o.Catalog, o.OnlyDefault = target, m.signIn.tenant == auth.DefaultTenant
+	if m.abandons {
+		return term.Ended(cmd.Context(), m.abandon(cmd, o))
+	}
 	from, source, err := m.openSource(cmd, args)
 	if err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
 	progress := newImportProgress(cmd.ErrOrStderr())
-	o := m.options
-	o.From, o.To, o.Prefix = from, target, prefix
-	o.Catalog, o.OnlyDefault = target, m.signIn.tenant == auth.DefaultTenant
-	o.RequestTimeout = m.timeout
+	o.From = from
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
 	if m.dryRun {
 		return term.Ended(cmd.Context(), adviseOverwrite(m.preview(cmd, o)))
@@ -216,6 +226,20 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	sum, err := etcdimport.Import(cmd.Context(), o)
 	progress.end()
 	return m.finish(cmd, &sum, err)
+}
+
+func (m *importCommand) abandon(cmd *cobra.Command, o etcdimport.Options) error {
+	switch found, err := etcdimport.Abandon(cmd.Context(), o); {
+	case err != nil:
+		return err
+	case !found:
+		return kv.Invalid("there is no unfinished import with the prefix %q; "+
+			"give the --prefix and --tenant that it had", o.Prefix)
+	case m.output.Value == term.OutputJSON:
+		return term.PrintJSON(cmd.OutOrStdout(), map[string]bool{"abandoned": true})
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), "the import is abandoned; its keys stay")
+	return err
 }
 
 // adviseOverwrite adds advice to the error of a target that needs --overwrite.

@@ -83,6 +83,9 @@ func confine(ctx context.Context, o *Options, home []byte) ([]part, error) {
 	if !bytes.HasPrefix(home, o.Prefix) {
 		return nil, refusal
 	}
+	if o.From == nil { // Abandon
+		return []part{{home: home, prefix: home}}, nil
+	}
 	for _, keys := range outside(kv.PrefixRange(o.Prefix), kv.PrefixRange(home)) {
 		key, end := bounds(keys)
 		resp, err := o.From.Get(ctx, key, clientv3.WithRange(end), clientv3.WithCountOnly())
