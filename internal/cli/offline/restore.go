@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 const restoreText = `Create a node's data directory from a backup of Miruvor, or from a
@@ -45,14 +47,16 @@ A snapshot of etcd brings its history, so watches go on where they were. After a
 of Miruvor, earlier revisions count as compacted.
 
 Clients of the old cluster may have seen revisions after the backup: --bump-revision
-starts the new cluster above them, and all below count as compacted.
+starts the new cluster above them, and all below count as compacted. auto is 100000000000,
+which also covers 20 recoveries since the backup. If the old cluster was itself restored
+after this backup was made, give twice the bump of that restore.
 
 All settings of miruvor start are accepted, from flags, environment and file, so that
 you can give the same ones; only those below have an effect.`
 
 type restoreCommand struct {
 	settings *settings.Node
-	bump     int64
+	bump     bumpFlag
 	revision int64
 	at       *term.At
 	// withoutUsers leaves out the users and roles.
@@ -61,6 +65,22 @@ type restoreCommand struct {
 	output       *term.Choice
 	// coverage is set by open.
 	coverage backup.Coverage
+}
+
+// bumpFlag is a number of revisions, or auto.
+type bumpFlag int64
+
+func (b *bumpFlag) Type() string   { return "int|auto" }
+func (b *bumpFlag) String() string { return strconv.FormatInt(int64(*b), 10) }
+
+func (b *bumpFlag) Set(text string) error {
+	if text == "auto" {
+		*b = bumpFlag(repair.BumpAuto)
+		return nil
+	}
+	n, err := notation.Whole(text)
+	*b = bumpFlag(n)
+	return err
 }
 
 func newRestore() *cobra.Command {
@@ -73,7 +93,7 @@ func newRestore() *cobra.Command {
 		Example: `  miruvor restore miruvor.backup
   miruvor restore miruvor.backup --name n1 --data /var/lib/miruvor --initial-shards 8 \
     --initial-cluster n1=10.0.0.1:2380,n2=10.0.0.2:2380,n3=10.0.0.3:2380
-  miruvor restore miruvor.backup --config /etc/miruvor.yaml --bump-revision 1000000
+  miruvor restore miruvor.backup --config /etc/miruvor.yaml --bump-revision auto
   miruvor restore etcd-snapshot.db --data /var/lib/miruvor
   miruvor restore s3://bucket/prefix --config /etc/miruvor.yaml
   miruvor restore s3://bucket/prefix --at '2026-05-17 14:30'
@@ -84,7 +104,7 @@ func newRestore() *cobra.Command {
 	r.settings = settings.AddNode(cmd)
 	cmd.Flags().Int64Var(&r.revision, "revision", 0, "keys as of this revision")
 	r.at = term.AddAt(cmd, "keys as of this time")
-	cmd.Flags().Int64Var(&r.bump, "bump-revision", 0,
+	cmd.Flags().Var(&r.bump, "bump-revision",
 		"how far the new cluster's first revision is above the\nbackup's "+
 			"(1 at least, unless that is of etcd)")
 	cmd.Flags().BoolVar(&r.withoutUsers, "without-users", false,

@@ -108,6 +108,12 @@ func Restore(to Target, from Backup) (Restoration, error) {
 // that no bump keeps a later backup from being restored.
 const FirstRevisionMax = kv.RevisionMax / 4 * 3
 
+// BumpAuto is a Backup.Bump that covers 20 recoveries since the backup, and 14 billion revisions
+// beside them. It is fixed, because nodes that restore separately must get the same first revision.
+// It is far below recovery.RevisionsUnknown, the lead that a tenant may have when it is moved to
+// another cluster. The Helm chart has the same number.
+const BumpAuto kv.Revision = 100_000_000_000
+
 // checkRestoreTarget refuses a directory with anything in it but an unfinished restore.
 func checkRestoreTarget(d *datadir.Dir) error {
 	found, err := datadir.ReadDescription(d.FS, d.Path)
