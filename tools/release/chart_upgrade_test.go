@@ -97,6 +97,39 @@ func TestTheChartLooksAtTheRelease(t *testing.T) {
 	}
 }
 
+// TestTheChartRestoresOnce leaves restore in the values.
+func TestTheChartRestoresOnce(t *testing.T) {
+	upgrade := func(ready int, state string) []string {
+		return []string{
+			"--is-upgrade", "--dry-run=server", "--disable-openapi-validation",
+			"--kubeconfig", fakeKubernetes(t, 3, ready, state),
+		}
+	}
+	for _, test := range []struct {
+		name     string
+		flags    []string
+		restores bool
+	}{
+		{"install", nil, true},
+		{"no pod was ever ready", upgrade(0, "new"), true},
+		{"ready", upgrade(3, "new"), false},
+		{"all volumes are lost", upgrade(0, "existing"), false},
+		{"on purpose", append(upgrade(0, "existing"), "--set=initialClusterState=new"), true},
+		{"grown, without lookup", []string{
+			"--set=initialClusterState=existing,replicas=5,settings.replicas=5",
+		}, false},
+	} {
+		rendered := render(t, append(test.flags, "--set=restore=s3://b/p,restoreKeySecret=key")...)
+		for _, part := range []string{
+			"initContainers:", "secretName: key", "--bump-revision=100000000000\n",
+		} {
+			if strings.Contains(rendered, part) != test.restores {
+				t.Errorf("%s: has %q: %t", test.name, part, !test.restores)
+			}
+		}
+	}
+}
+
 // fakeKubernetes serves what the chart looks up, and returns the path of a kubeconfig.
 func fakeKubernetes(t *testing.T, pods, ready int, state string) string {
 	answers := map[string]string{

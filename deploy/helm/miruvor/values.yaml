@@ -57,13 +57,13 @@ serviceAccount:
   annotations: {}    # such as eks.amazonaws.com/role-arn
 
 # The backup that a new cluster begins with: s3://BUCKET/PREFIX/NAME, with the credentials of
-# backup. Nodes that have data make no use of it. Set it to nothing once all are ready.
+# backup. Nodes that have data make no use of it, and none does once the cluster is existing.
 restore: ""
 # If that backup is encrypted: a secret with the private age key as backup.key.
 restoreKeySecret: ""
-# How far above the backup's revision the cluster begins. Double it for each further restore of the
-# same backup.
-restoreBump: 1000000000
+# How far above the backup's revision the cluster begins, as with --bump-revision auto. Double it if
+# the backup is older than the last restore.
+restoreBump: 100000000000
 
 # An etcd or a Miruvor that a new cluster follows until miruvor promote.
 follow:

@@ -67,6 +67,26 @@ volume finds the cluster at the pods that came later. */}}
 {{- end }}
 {{- end }}
 
+{{/* new, or existing once an upgrade has seen a ready pod. A cluster in memory is founded again
+whenever all pods have stopped. */}}
+{{- define "miruvor.state" -}}
+{{- $name := include "miruvor.name" . }}
+{{- $state := "new" }}
+{{- if and .Release.IsUpgrade (ne (dig "durability" "" (.Values.settings | default dict)) "memory") }}
+{{- $state = dig "data" "state" "new" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-state")) }}
+{{- if dig "status" "readyReplicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- $state = "existing" }}
+{{- end }}
+{{- end }}
+{{- .Values.initialClusterState | default $state }}
+{{- end }}
+
+{{/* The backup that empty pods restore. An existing cluster has none: pods that lost their volumes
+would found it again, with old data and revisions that clients have seen. */}}
+{{- define "miruvor.restore" -}}
+{{- if and .Values.restore (ne (include "miruvor.state" .) "existing") }}{{ .Values.restore }}{{ end }}
+{{- end }}
+
 {{- define "miruvor.image" -}}
 "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 {{- end }}

@@ -3,7 +3,8 @@
 {{- if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail (printf "replicas is %v, but initialReplicas is %v: the cluster begins when that many nodes run" .Values.replicas .Values.initialReplicas) }}
 {{- end }}
-{{- if and .Values.restore (gt (int .Values.replicas) (int .Values.initialReplicas)) }}
+{{- $restore := include "miruvor.restore" . }}
+{{- if and $restore (gt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "restore is for the nodes of initialReplicas: leave it out, and then raise replicas" }}
 {{- end }}
 {{- $settings := .Values.settings | default dict }}
@@ -12,7 +13,7 @@
 {{- fail (printf "before Kubernetes 1.35 pods do not know their zone, so with %v pods one zone may get most of a shard's %d replicas. Set replicas and settings.replicas to the same odd number, or spread.skipZoneCheck=true if there is one zone or you label the pods yourself: see Zones in docs/guide/helm.md" .Values.replicas $copies) }}
 {{- end }}
 {{- $stopWait := .Values.stopWaitSeconds | default 86400 | int }}
-{{- $restoreKey := and .Values.restore .Values.restoreKeySecret }}
+{{- $restoreKey := and $restore .Values.restoreKeySecret }}
 {{- $follow := .Values.follow | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -154,19 +155,19 @@ spec:
               mountPath: /etc/miruvor-follow
               readOnly: true
             {{- end }}
-      {{- if .Values.restore }}
+      {{- if $restore }}
       initContainers:
         - name: restore
           image: {{ include "miruvor.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - restore
-            - {{ .Values.restore | quote }}
+            - {{ $restore | quote }}
             - --if-empty
             {{- if $restoreKey }}
             - --decrypt-with=/etc/miruvor-restore/backup.key
             {{- end }}
-            - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default 1000000000) }}
+            - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default 100000000000) }}
             {{- include "miruvor.args" . | nindent 12 }}
           env: {{- include "miruvor.env" . | nindent 12 }}
           {{- with .Values.backup }}{{ with .secret }}
