@@ -38,12 +38,10 @@ type JournalSummary struct {
 	Began time.Time
 }
 
-// ReadJournal is Read for a journal. It visits the beginning of each span.
-func ReadJournal(name string, src io.Reader, visit func(*Span)) (sum JournalSummary, err error) {
-	span := func(s *Span) Sink {
-		visit(s)
-		return Sink{}
-	}
+// ReadJournal is Read for a journal. span returns the Change and Lease for each span.
+func ReadJournal(
+	name string, src io.Reader, span func(*Span) Sink,
+) (sum JournalSummary, err error) {
 	sum.Header, err = readJournal(name, src, span, func(c *catalogChange) {
 		if c.From.IsZero() {
 			sum.Began = c.To

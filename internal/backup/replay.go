@@ -23,6 +23,8 @@ type Target struct {
 	Time time.Time
 	// Tenant, unless empty, asks for the backup of this tenant alone.
 	Tenant string
+	// TenantRevision, unless 0, is that tenant's revision. Time then only chooses its settings.
+	TenantRevision kv.Revision
 }
 
 // Parts are the parts of a backup that a Replay takes.

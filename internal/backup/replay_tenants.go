@@ -138,7 +138,7 @@ func (p *Replay) takeSpan(s *Span) Sink {
 	at, after := p.target.Time, t.Revision
 	times, _ := timeline.Decode(s.Times) // the reader has checked them
 	m, _ := times.At(at)                 // zero if the span is later
-	wanted := min(m.Revision, s.Revision)
+	wanted := min(cmp.Or(p.target.TenantRevision, m.Revision), s.Revision)
 	switch {
 	case s.HasBase && (wanted >= s.After || t.Revision == 0): // later keys are better than none
 		t.Revision, t.superseded, after = max(wanted, s.After), p.count, 0

@@ -59,6 +59,8 @@ type Past struct {
 	in Archive
 	// files is sorted by time and revision, and is not empty.
 	files []File
+	// tenantRevision is set by TenantPast.Write.
+	tenantRevision kv.Revision
 }
 
 // FindPast returns the past of the cluster that made the newest backup in an archive. If the
@@ -76,24 +78,22 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 			return Past{in: in, files: append(files, f)}, nil
 		}
 	}
-	in, err := New(address)
-	if err != nil {
-		return Past{}, err
-	}
-	files, err := in.List(ctx)
-	if err != nil {
-		return Past{}, err
-	}
-	last, err := Latest(in.String(), files)
-	if err != nil {
-		return Past{}, err
-	}
-	files = slices.DeleteFunc(inOrder(files), func(f File) bool { return !last.mayOwn(f) })
-	return Past{in: in, files: files}, nil
+	return listPast(ctx, address, func(in Archive, files []File) (Owner, error) {
+		last, err := Latest(in.String(), files)
+		return last.Owner, err
+	})
 }
 
 // FindPastOf returns the past of one cluster, in an archive that may have those of others too.
 func FindPastOf(ctx context.Context, address string, cluster *kv.Status) (Past, error) {
+	return listPast(ctx, address, func(Archive, []File) (Owner, error) {
+		return ownerOf(cluster), nil
+	})
+}
+
+func listPast(
+	ctx context.Context, address string, choose func(Archive, []File) (Owner, error),
+) (Past, error) {
 	in, err := New(address)
 	if err != nil {
 		return Past{}, err
@@ -102,7 +102,11 @@ func FindPastOf(ctx context.Context, address string, cluster *kv.Status) (Past, 
 	if err != nil {
 		return Past{}, err
 	}
-	all, owner := len(files), ownerOf(cluster)
+	owner, err := choose(in, files)
+	if err != nil {
+		return Past{}, err
+	}
+	all := len(files)
 	files = slices.DeleteFunc(inOrder(files), func(f File) bool { return !owner.mayOwn(f) })
 	if len(files) == 0 {
 		return Past{}, fmt.Errorf("%s has no backup of this cluster, and %d of others", in, all)

@@ -138,7 +138,8 @@ func (p Past) withoutDamagedPartial(ctx context.Context, t time.Time) (_ Past, d
 		return p, ""
 	}
 	err := p.read(ctx, partialName(f.Name), func(name string, src io.Reader) error {
-		_, err := backup.ReadJournal(name, src, func(*backup.Span) {})
+		skip := func(*backup.Span) backup.Sink { return backup.Sink{} }
+		_, err := backup.ReadJournal(name, src, skip)
 		return err
 	})
 	end, _ := p.endOfJournal(ctx, journalName(f.Name))

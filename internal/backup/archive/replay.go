@@ -24,7 +24,9 @@ func (p Past) Write(
 	if err != nil {
 		return none, err
 	}
-	target := backup.Target{Revision: at, Time: p.Until, Tenant: p.Tenant}
+	target := backup.Target{
+		Revision: at, Time: p.Until, Tenant: p.Tenant, TenantRevision: p.tenantRevision,
+	}
 	if p.Until.IsZero() && f.Revision != at {
 		if target.Time, err = p.endOf(ctx, f, at); err != nil {
 			return none, err

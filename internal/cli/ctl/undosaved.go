@@ -17,37 +17,58 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// readBackups finds a compacted span in the backups. Its error continues a sentence.
-func (u *undoCommand) readBackups(cmd *cobra.Command) error {
-	store := storeWithTimeout{u.client, u.timeout}
-	if t := u.signIn.tenant; t != "" && t != auth.DefaultTenant {
-		return errors.New("a tenant's come back by miruvor tenant restore")
+// findPast returns the past of the command's tenant. Its error continues a sentence.
+func (u *undoCommand) findPast(cmd *cobra.Command) (archive.Revisions, error) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), u.timeout)
+	defer cancel()
+	ctx = httpclient.InTenant(ctx, auth.DefaultTenant)
+	var tenant kvjson.Tenant
+	status, err := u.client.Status(ctx)
+	if name := u.signIn.tenant; err == nil && name != "" && name != auth.DefaultTenant {
+		tenant, err = u.client.Tenant(ctx, name)
 	}
-	status, err := store.Status(cmd.Context())
-	if err != nil {
-		return fmt.Errorf("the backups can't be found: %w", err)
+	if errors.Is(err, kv.ErrPermissionDenied) {
+		return nil, errors.New("only the cluster's root can read a tenant's from the backups")
+	} else if err != nil {
+		return nil, fmt.Errorf("the backups can't be found: %w", err)
 	}
 	if u.from == "" && status.Backups != nil {
 		u.from = status.Backups.To
 	}
 	if u.from == "" {
-		return errors.New("the node names no backups: give their place with --from")
+		return nil, errors.New("the node names no backups: give their place with --from")
 	}
 	past, err := archive.FindPastOf(cmd.Context(), u.from, &status)
 	if err != nil {
-		return fmt.Errorf("the backups can't be read: %w; --from names their place", err)
+		return nil, fmt.Errorf("the backups can't be read: %w; --from names their place", err)
 	}
 	if past.Identities, err = offline.Identities(cmd); err != nil {
-		return fmt.Errorf("the backups can't be decrypted: %w", err)
+		return nil, fmt.Errorf("the backups can't be decrypted: %w", err)
+	}
+	if tenant.Name != "" {
+		return past.OfTenant(tenant.Name, tenant.Shard), nil
+	}
+	return past, nil
+}
+
+// readBackups finds a compacted span in the backups. Its error continues a sentence.
+func (u *undoCommand) readBackups(cmd *cobra.Command) error {
+	past, err := u.findPast(cmd)
+	if err != nil {
+		return err
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: revision %d is compacted; reading the backups in %s\n",
 		int64(u.req.Revision-1), u.from)
 	file, err := offline.OpenPast(cmd, past, u.from, u.req.Revision-1)
 	if err != nil {
-		return fmt.Errorf("the backups lack them: %w. miruvor backup list has the revisions of "+
-			"the backups; a span may begin right after each", err)
+		if _, isDefault := past.(archive.Past); isDefault {
+			err = fmt.Errorf("%w. miruvor backup list has the revisions of the backups; a span "+
+				"may begin right after each", err)
+		}
+		return fmt.Errorf("the backups lack them: %w", err)
 	}
 	defer file.Close()
+	store := storeWithTimeout{u.client, u.timeout}
 	if u.saved, err = inspect.CompareBackup(cmd.Context(), store, u.req, u.from, file); err != nil {
 		return fmt.Errorf("the backups can't be used: %w", err)
 	}
@@ -58,7 +79,7 @@ func (u *undoCommand) readBackups(cmd *cobra.Command) error {
 // laterDeletions searches the cluster's history, and that of the backups before it.
 type laterDeletions struct {
 	*undoCommand
-	past archive.Past
+	past archive.Revisions
 }
 
 // find is inspect.SavedSpan.DeletedLater.

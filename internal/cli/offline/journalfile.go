@@ -30,12 +30,13 @@ type spanJSON struct {
 	Until time.Time   `json:"until"`
 }
 
-func (j *journalJSON) add(s *backup.Span) {
+func (j *journalJSON) add(s *backup.Span) backup.Sink {
 	if n := len(j.Spans); n == 0 || j.Spans[n-1].Shard != s.Shard || j.Spans[n-1].Last != s.After {
 		j.Spans = append(j.Spans, spanJSON{Name: s.Name, Shard: s.Shard, First: s.After})
 	}
 	last := &j.Spans[len(j.Spans)-1]
 	last.Last, last.Until = s.Revision, s.Time
+	return backup.Sink{}
 }
 
 // checkJournal verifies a journal, and prints what it has of each tenant.

@@ -64,7 +64,7 @@ func OpenTenantAt(cmd *cobra.Command, place, tenant string, at *term.At) (*term.
 
 // OpenPast builds a backup as of a revision, in a temporary file.
 func OpenPast(
-	cmd *cobra.Command, past archive.Past, place string, at kv.Revision,
+	cmd *cobra.Command, past archive.Revisions, place string, at kv.Revision,
 ) (*term.Input, error) {
 	in, _, err := replay(cmd, past, place, at, os.TempDir())
 	return in, err
@@ -72,7 +72,7 @@ func OpenPast(
 
 // replay writes a backup as of a revision to a temporary file in dir.
 func replay(
-	cmd *cobra.Command, past archive.Past, place string, at kv.Revision, dir string,
+	cmd *cobra.Command, past archive.Revisions, place string, at kv.Revision, dir string,
 ) (_ *term.Input, made backup.Replayed, _ error) {
 	file, err := filesort.Temporary(dir)
 	if err != nil {
