@@ -71,7 +71,8 @@ func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*k
 		if err := u.req.endAt(j.scope.Revision); err != nil {
 			return err
 		}
-		u.scope, u.source, u.undos = j.scope, &storedSpan{j, &u.req}, &undoRecord{store: j.Cluster}
+		u.scope, u.undos = j.scope, &undoRecord{store: j.Cluster}
+		u.source = &storedSpan{j, &u.req, u.undos}
 		return u.run(ctx, in.Users != nil && !in.Users.Open())
 	})
 	if errors.Is(err, kv.ErrCompacted) {
@@ -99,6 +100,8 @@ type undoKey struct {
 	// compacted. isDeleted is true if that write is known to be a deletion.
 	newest    kv.Revision
 	isDeleted bool
+	// isTakenBack means that undos have taken back all its writes after the span, and no others.
+	isTakenBack bool
 	// isOvertaken means that it was written after it was listed.
 	isOvertaken bool
 	action      kvjson.UndoAction
@@ -193,7 +196,7 @@ func (u *undoJob) result(err error) (*kvjson.Undo, error) {
 	case err == nil:
 		return u.report(), nil
 	case u.written.Get() != 0:
-		err = kv.Because(err, "the revision is undone in part: %v", err)
+		err = kv.Because(err, "some keys are restored, but not all: %v", err)
 	case u.pass == checkingRights && errors.Is(err, kv.ErrPermissionDenied):
 		err = kv.Because(err, "%v; nothing was changed", err)
 	}

@@ -56,7 +56,7 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 		return errWrittenMeanwhile
 	}
 	u.written.Raise(resp.Revision)
-	u.undos.add(resp.Revision)
+	u.undos.add(resp.Revision, u.req.Revision)
 	return nil
 }
 
@@ -74,11 +74,7 @@ func (u *undoJob) checkRights(ctx context.Context, writes []kv.Op) error {
 // states are those of a batch's keys. A key that is missing has none.
 type states struct {
 	before, current pairs
-	// atEnd is as of the span's last revision. It is read only for the keys in undone, whose last
-	// write is later, and that of an undo.
-	atEnd  pairs
-	undone map[string]bool
-	ended  map[kv.LeaseID]bool
+	ended           map[kv.LeaseID]bool
 }
 
 func (u *undoJob) statesOf(ctx context.Context, keys []undoKey) (s states, err error) {
@@ -88,16 +84,6 @@ func (u *undoJob) statesOf(ctx context.Context, keys []undoKey) (s states, err e
 	isMissing := func(k undoKey) bool { return k.isDeleted && !k.isOvertaken }
 	s.current, err = read(ctx, u.store, slices.DeleteFunc(slices.Clone(keys), isMissing), 0)
 	if err != nil {
-		return s, err
-	}
-	var undone []undoKey
-	s.undone = map[string]bool{}
-	for _, k := range keys {
-		if k.newest > u.req.Last && !k.isOvertaken && u.undos.has(ctx, k.newest) {
-			undone, s.undone[string(k.key)] = append(undone, k), true
-		}
-	}
-	if s.atEnd, err = read(ctx, u.store, undone, u.req.Last); err != nil {
 		return s, err
 	}
 	s.ended, err = u.endedLeases(ctx, s.before)
@@ -116,9 +102,7 @@ func (u *undoJob) plan(ctx context.Context, keys []undoKey) (txn kv.TxnRequest, 
 		if old != nil && s.ended[old.Lease] && u.req.DropLeases {
 			old = &kv.KeyValue{Value: old.Value}
 		}
-		// Later writes don't count if an undo has taken them all back.
-		isBack := s.undone[string(k.key)] && haveSameValue(s.atEnd[string(k.key)], current)
-		isLater := k.isOvertaken || k.newest > u.req.Last && !isBack
+		isLater := k.isOvertaken || k.newest > u.req.Last && !k.isTakenBack
 		if k.action = decide(old, current, isLater, s.ended); !k.action.Writes() {
 			continue
 		}

@@ -12,49 +12,44 @@ import (
 
 // undoRecord has the revisions that undos have written lately. No history tells them from those of
 // a client that has put an earlier value back. If one is missing, an undo only skips more keys, so
-// errors are ignored. The methods are safe for concurrent use, and do nothing on nil.
+// errors are ignored. The methods are safe for concurrent use. add and save do nothing on nil.
 type undoRecord struct {
 	store kv.RecordStore
 
 	load  sync.Once
-	known []kv.Revision
+	known map[kv.Revision]kv.Revision
 
 	mu      sync.Mutex
-	unsaved []kv.Revision // guarded by mu
+	unsaved []byte // guarded by mu
 }
 
 const (
 	// undosMax is the number of revisions in the record.
-	undosMax  = 4096
+	undosMax  = 2048
+	undoBytes = 16
 	saveTries = 3
 )
 
-func (r *undoRecord) read(ctx context.Context) (list []kv.Revision, version uint64, _ error) {
-	record, err := r.store.Record(ctx, kv.RecordUndos, 0)
-	for rest := record.Data; len(rest) >= 8; rest = rest[8:] {
-		list = append(list, kv.Revision(binary.BigEndian.Uint64(rest)))
-	}
-	return list, record.Version, err
-}
-
-// has reports whether an earlier undo has written a revision.
-func (r *undoRecord) has(ctx context.Context, rev kv.Revision) bool {
-	if r == nil {
-		return false
-	}
+// spanOf returns the first revision that an earlier undo has taken back by writing rev, 0 if rev is
+// no such write.
+func (r *undoRecord) spanOf(ctx context.Context, rev kv.Revision) kv.Revision {
 	r.load.Do(func() {
-		r.known, _, _ = r.read(ctx)
-		slices.Sort(r.known)
+		record, _ := r.store.Record(ctx, kv.RecordUndos, 0)
+		r.known = map[kv.Revision]kv.Revision{}
+		for rest := record.Data; len(rest) >= undoBytes; rest = rest[undoBytes:] {
+			written := kv.Revision(binary.BigEndian.Uint64(rest))
+			r.known[written] = kv.Revision(binary.BigEndian.Uint64(rest[undoBytes/2:]))
+		}
 	})
-	_, found := slices.BinarySearch(r.known, rev)
-	return found
+	return r.known[rev]
 }
 
-func (r *undoRecord) add(rev kv.Revision) {
+func (r *undoRecord) add(written, first kv.Revision) {
 	if r != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.unsaved = append(r.unsaved, rev)
+		r.unsaved = binary.BigEndian.AppendUint64(r.unsaved, uint64(written))
+		r.unsaved = binary.BigEndian.AppendUint64(r.unsaved, uint64(first))
 	}
 }
 
@@ -74,16 +69,13 @@ func (r *undoRecord) save(ctx context.Context) {
 	}
 }
 
-func (r *undoRecord) append(ctx context.Context, added []kv.Revision) error {
-	list, version, err := r.read(ctx)
+func (r *undoRecord) append(ctx context.Context, added []byte) error {
+	record, err := r.store.Record(ctx, kv.RecordUndos, 0)
 	if err != nil {
 		return err
 	}
-	list = append(list, added...)
-	var data []byte
-	for _, rev := range list[max(len(list)-undosMax, 0):] {
-		data = binary.BigEndian.AppendUint64(data, uint64(rev))
-	}
-	_, err = r.store.ReplaceRecord(ctx, kv.RecordUndos, version, data)
+	data := slices.Concat(record.Data, added)
+	data = data[max(len(data)-undosMax*undoBytes, 0):]
+	_, err = r.store.ReplaceRecord(ctx, kv.RecordUndos, record.Version, data)
 	return err
 }

@@ -3,6 +3,7 @@ package inspect
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -11,7 +12,8 @@ import (
 // storedSpan is the undoSource of a span that the cluster has not compacted.
 type storedSpan struct {
 	*job
-	req *UndoRequest
+	req   *UndoRequest
+	undos *undoRecord
 }
 
 // changed finds the keys of one revision in the shards' history. A longer span may have a key
@@ -39,12 +41,44 @@ func (s *storedSpan) changed(ctx context.Context, visit func(undoKey) error) err
 			if isVisited = true; !s.req.Match.fit(v.Key) {
 				continue
 			}
+			if err := s.followUndos(ctx, &k); err != nil {
+				return err
+			}
 			if err := visit(k); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+var errDecided = errors.New("the older versions do not matter")
+
+// followUndos sets isTakenBack. It goes back through the key's versions, and passes over those
+// that an undo has taken back.
+func (s *storedSpan) followUndos(ctx context.Context, k *undoKey) error {
+	if k.newest <= s.req.Last || s.undos.spanOf(ctx, k.newest) == 0 {
+		return nil
+	}
+	one := job{Inspector: s.Inspector, scope: s.scope}
+	one.readable.Parts = kv.RangeSet{kv.PointRange(k.key)}
+	takenBackFrom := k.newest + 1
+	err := one.scan(ctx, &wire.ListVersions{}, func(versions []wire.Version) error {
+		for _, v := range versions {
+			switch {
+			case v.Revision <= s.req.Last:
+				k.isTakenBack = v.Revision < takenBackFrom
+				return errDecided
+			case v.Revision < takenBackFrom:
+				takenBackFrom = s.undos.spanOf(ctx, v.Revision) // 0 for a client's write
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errDecided) {
+		return nil
+	}
+	return err
 }
 
 func (s *storedSpan) before(ctx context.Context, keys []undoKey) (pairs, error) {

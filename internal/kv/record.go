@@ -28,7 +28,8 @@ const (
 // RecordTokens has the expiries of the tokens that have been in use for long.
 const RecordTokens RecordName = 5
 
-// RecordUndos has the latest revisions that undos have written, in 8 bytes each.
+// RecordUndos has the latest revisions that undos have written. Each is followed by the first
+// revision of its span, both in 8 bytes.
 const RecordUndos RecordName = 6
 
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
