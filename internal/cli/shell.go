@@ -178,7 +178,8 @@ func printShellCommands(out io.Writer, root *cobra.Command) {
 	fmt.Fprintln(out, "\nput --help tells more of put")
 }
 
-// withFlags adds the shell's flags to a command that has them, too.
+// withFlags adds the shell's flags to a command that has them, too. A line that names other
+// endpoints gets nothing of the shell's context.
 func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 	cmd, rest, err := root.Find(words)
 	namesContext := func(word string) bool { return strings.HasPrefix(word, "--context") }
@@ -186,8 +187,10 @@ func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 		return words
 	}
 	args := strings.Fields(cmd.CommandPath())[1:]
+	leaves := namesEndpoints(words)
 	add := func(f *pflag.Flag) {
-		if cmd.Flags().Lookup(f.Name) != nil {
+		isOfContext := f.Name == "context" || s.IsFromContext(f.Name)
+		if cmd.Flags().Lookup(f.Name) != nil && !(leaves && isOfContext) {
 			args = append(args, "--"+f.Name+"="+strings.Trim(f.Value.String(), "[]"))
 		}
 	}
@@ -196,4 +199,14 @@ func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 		add(f) // it was not given as a flag
 	}
 	return append(args, rest...)
+}
+
+// namesEndpoints reports whether a command has endpoints, as a flag or as its argument.
+func namesEndpoints(words []string) bool {
+	cmd, rest, err := newRoot(nil).Find(words)
+	if err != nil || cmd.ParseFlags(rest) != nil {
+		return false // it fails when it runs
+	}
+	_ = cmd.ValidateArgs(cmd.Flags().Args()) // which takes the argument
+	return cmd.Flags().Changed("endpoints")
 }

@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,15 @@ type contextFlag struct {
 	name string
 	// source, unless nil, is asked in place of the current context.
 	source func() (*contexts.Context, error)
+	// applied names the flags that the context has set.
+	applied []string
+}
+
+// IsFromContext reports whether a flag has its value from a context.
+func (r *Remote) IsFromContext(flag string) bool {
+	// A password that was typed belongs to the context's user.
+	return slices.Contains(r.context.applied, flag) ||
+		flag == "password" && slices.Contains(r.context.applied, "user")
 }
 
 func (f *contextFlag) add(cmd *cobra.Command) {
@@ -94,6 +104,7 @@ func (f *contextFlag) apply(cmd *cobra.Command) (getenv func(string) string, _ e
 		for _, flag := range line {
 			if flag[1] != "" && !isGiven(flag[0]) {
 				err = cmp.Or(err, cmd.Flags().Set(flag[0], flag[1]))
+				f.applied = append(f.applied, flag[0])
 			}
 		}
 	}
