@@ -39,6 +39,9 @@ func (e Etcd) Command(m Member, all []Member) *exec.Cmd {
 		args = append(args, "--cert-file", t.Cert, "--key-file", t.Key,
 			"--peer-cert-file", t.Cert, "--peer-key-file", t.Key, "--peer-trusted-ca-file", t.Authority,
 			"--peer-client-cert-auth")
+		if t.Mutual {
+			args = append(args, "--client-cert-auth", "--trusted-ca-file", t.Authority)
+		}
 	}
 	return exec.Command(e.Binary, append(args, e.Flags...)...)
 }
@@ -88,6 +91,9 @@ func (v Miruvor) Command(m Member, all []Member) *exec.Cmd {
 	}
 	if t := v.TLS; t != nil {
 		args = append(args, "--cert-file", t.Cert, "--key-file", t.Key, "--peer-ca-file", t.Authority)
+		if t.Mutual {
+			args = append(args, "--client-cert-required", "--client-ca-file", t.Authority)
+		}
 	}
 	return exec.Command(v.Binary, append(args, v.Flags...)...)
 }

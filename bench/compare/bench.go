@@ -57,6 +57,9 @@ func (b *bench) run(ctx context.Context) error {
 		return err
 	}
 	b.report = newReport(b.options, host, b.workloads)
+	if b.shape.TLS, err = b.options.makeCertificates(); err != nil {
+		return err
+	}
 	for _, subject := range b.options.subjects() {
 		s, err := startServer(ctx, subject, b.shape)
 		if s != nil {
@@ -114,6 +117,10 @@ func (b *bench) sizes() error {
 
 func (b *bench) progress(round int, row, system string, s report.Sample) {
 	fmt.Fprintf(os.Stderr, "%d/%d  %-12s %-12s ", round+1, b.options.measured.rounds, row, system)
+	if b.options.killsLeader {
+		fmt.Fprintf(os.Stderr, "pause %5.0f ms\n", s.PauseUs/1000)
+		return
+	}
 	fmt.Fprintf(os.Stderr, "%9.0f/s  p50 %7.0f µs  p99 %7.0f µs  server %6.1f µs  other CPUs %.2f\n",
 		s.PerSecond, s.P50us, s.P99us, s.ServerCPUus, s.OtherCPUs)
 }
@@ -130,6 +137,9 @@ func (b *bench) scaled(w *load.Workload, s *server) *load.Workload {
 // slice runs one workload on one system. The servers' CPU time counts until they are idle again,
 // so that it includes the work that they postponed.
 func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.Sample, error) {
+	if b.options.killsLeader {
+		return b.kill(ctx, s)
+	}
 	before, err := readUsage(s.Cluster)
 	if err != nil {
 		return report.Sample{}, err

@@ -33,7 +33,7 @@ func compare(ctx context.Context, args []string) error {
 		return err
 	}
 	if o.page != "" {
-		return updatePage(o.page, func(section []string) (result, error) {
+		return updatePage(o.page, o.sections, func(section []string) (result, error) {
 			return run(ctx, append(section, args...))
 		})
 	}

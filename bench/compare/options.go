@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/load"
 )
 
@@ -25,10 +26,16 @@ type options struct {
 	binaries map[string]string // by system; "" is built
 	flags    []string          // Miruvor's, further ones
 	withTLS  bool
+	// mutualTLS implies withTLS.
+	mutualTLS   bool
+	killsLeader bool
+	// certificates are those of all systems, once they are made.
+	certificates *cluster.TLS
 	layout
 	dir      string
 	out      string
 	page     string
+	sections []string // of the page; none means all
 	profiles string
 }
 
@@ -74,7 +81,13 @@ var variants = map[string][]string{
 	"memory":  {"--durability", "memory"},
 }
 
-var systemNames = append(slices.Sorted(maps.Keys(variants)), "etcd")
+// dropIn is the system that runs miruvor etcd.
+const dropIn = "miruvor-etcd"
+
+var systemNames = append(slices.Sorted(maps.Keys(variants)), dropIn, "etcd")
+
+// takesEtcdFlags reports whether a system starts with etcd's flags, and so with one shard.
+func takesEtcdFlags(system string) bool { return system == "etcd" || system == dropIn }
 
 func parse(args []string) (*options, error) {
 	o := &options{binaries: map[string]string{}}
@@ -113,9 +126,13 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the rows watch and watched")
 	f.IntVar(&o.shape.perEndpoint, "connections", 2, "`connections` to each node")
 	f.BoolVar(&o.withTLS, "tls", false, "clients and nodes speak TLS")
+	f.BoolVar(&o.mutualTLS, "mutual-tls", false, "--tls, and clients must show a certificate")
+	f.BoolVar(&o.killsLeader, "kill-leader", false,
+		"each slice kills the leader, and measures the pause of puts")
 	f.StringVar(&o.dir, "dir", "compare-data", "new `directory` on the disk to measure; removed")
 	f.StringVar(&o.out, "out", "", "`directory` for compare.md, .json and .svg")
 	f.StringVar(&o.page, "page", "", "measure and rewrite all tables and plots of this `file`")
+	f.Func("sections", "with --page, only those with these `names`: rates,tls", o.addSections)
 	f.StringVar(&o.profiles, "profiles", "",
 		"`directory` for CPU profiles of all nodes, from one more slice of each workload")
 	if err := f.Parse(args); err != nil {
@@ -131,7 +148,14 @@ func parse(args []string) (*options, error) {
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
-	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants())
+	o.withTLS = o.withTLS || o.mutualTLS
+	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants(), o.checkKills())
+}
+
+// addSections takes a value of --sections.
+func (o *options) addSections(list string) error {
+	o.sections = append(o.sections, strings.Split(list, ",")...)
+	return nil
 }
 
 // addBuild adds a system with a binary of its own.
@@ -156,6 +180,9 @@ func (o *options) addCommits(list string) error {
 }
 
 func (o *options) check() error {
+	if len(o.sections) > 0 && o.page == "" {
+		return errors.New("--sections needs --page")
+	}
 	for i, s := range o.systems {
 		if slices.Contains(o.systems[:i], s) {
 			return fmt.Errorf("--systems: %q is there twice; --build adds its own name", s)

@@ -30,6 +30,9 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		{"--sizes 3x9 --curve keys=10", "--curve"},
 		{"--tenants", "etcd"},
 		{"--tenants --systems miruvor --rows watched", "watched"},
+		{"--sections tls", "--page"},
+		{"--kill-leader --nodes 2", "three nodes"},
+		{"--kill-leader --curve keys=10", "--curve"},
 		{"surplus", "surplus"},
 	} {
 		_, err := parse(strings.Fields(c.args))

@@ -40,6 +40,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		Keys:         o.shape.keys,
 		KeyBytes:     len(load.NewKeys(1)[0]),
 		ValueBytes:   o.shape.valueBytes,
+		KillsLeader:  o.killsLeader,
 	}
 	if len(o.sizes) > 0 {
 		r.Options.BySize, r.Options.Connections = true, o.shape.perEndpoint
@@ -52,6 +53,9 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 			Unit:    cmp.Or(w.Unit, "operation"),
 			Results: make([]report.Result, len(r.Systems)),
 		})
+	}
+	if o.killsLeader {
+		r.Rows[0].Title = fmt.Sprintf("leader killed, %d puts a second", load.PauseRate)
 	}
 	return r
 }

@@ -17,8 +17,8 @@ func TestPageHasOneRun(t *testing.T) {
 	if err := os.WriteFile(path, []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	update := func(failing string) (string, error) {
-		err := updatePage(path, func(args []string) (result, error) {
+	update := func(failing string, names ...string) (string, error) {
+		err := updatePage(path, names, func(args []string) (result, error) {
 			if args[1] == failing {
 				return nil, errors.New("no leader")
 			}
@@ -30,6 +30,13 @@ func TestPageHasOneRun(t *testing.T) {
 	}
 	if page, err := update("get"); err == nil || page != old {
 		t.Errorf("after a failed section: %v\n%s", err, page)
+	}
+	if page, err := update("", "b", "c"); err == nil || page != old {
+		t.Errorf("with an unknown section: %v\n%s", err, page)
+	}
+	if page, err := update("put", "b"); err != nil ||
+		!strings.Contains(page, "stale") || !strings.Contains(page, "| get ") {
+		t.Errorf("with one section: %v\n%s", err, page)
 	}
 	page, err := update("")
 	if again, _ := update(""); err != nil || again != page || strings.Contains(page, "stale") {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"os/exec"
@@ -82,13 +83,18 @@ func administer(ctx context.Context, binary, endpoint string, args ...string) er
 func (o *options) connect(
 	endpoints []string, s *load.Shape, users []load.User,
 ) (*load.Client, error) {
+	return load.NewClient(o.urls(endpoints), o.shape.perEndpoint, s, users...)
+}
+
+// urls returns what a client dials.
+func (o *options) urls(endpoints []string) []string {
+	urls := slices.Clone(endpoints)
 	if o.withTLS {
-		endpoints = slices.Clone(endpoints)
-		for i := range endpoints {
-			endpoints[i] = "https://" + endpoints[i]
+		for i := range urls {
+			urls[i] = "https://" + urls[i]
 		}
 	}
-	return load.NewClient(endpoints, o.shape.perEndpoint, s, users...)
+	return urls
 }
 
 // system finds the binary of a system, or builds it.
@@ -110,12 +116,12 @@ func (o *options) system(name string) (cluster.System, error) {
 			return nil, err
 		}
 	}
-	files, err := o.tls()
-	if err != nil {
-		return nil, err
-	}
-	if name == "etcd" {
-		return cluster.Etcd{Binary: binary, Flags: o.flagsOf(name), TLS: files}, nil
+	etcd := cluster.Etcd{Binary: binary, Flags: o.flagsOf(name), TLS: o.certificates}
+	switch name {
+	case "etcd":
+		return etcd, nil
+	case dropIn:
+		return cluster.DropIn{Etcd: etcd}, nil
 	}
 	var points []string
 	if !o.tenants {
@@ -126,12 +132,12 @@ func (o *options) system(name string) (cluster.System, error) {
 		Binary:  binary,
 		SplitAt: append(points, load.PointsBeyond(o.idleShards)...),
 		Flags:   o.flagsOf(name),
-		TLS:     files,
+		TLS:     o.certificates,
 	}, nil
 }
 
-// tls makes the certificate of a system's nodes, with --tls.
-func (o *options) tls() (*cluster.TLS, error) {
+// makeCertificates makes those of all systems, and returns the client's settings: nil without TLS.
+func (o *options) makeCertificates() (*tls.Config, error) {
 	if !o.withTLS {
 		return nil, nil
 	}
@@ -145,14 +151,17 @@ func (o *options) tls() (*cluster.TLS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cluster.MakeTLS(o.binaries["miruvor"], dir)
+	if o.certificates, err = cluster.MakeTLS(o.binaries["miruvor"], dir, o.mutualTLS); err != nil {
+		return nil, err
+	}
+	return o.certificates.Client()
 }
 
 // flagsOf are a server's beside addresses, data and shards.
 func (o *options) flagsOf(system string) []string {
 	var flags []string
 	pprof := "--enable-pprof"
-	if system != "etcd" {
+	if !takesEtcdFlags(system) {
 		flags, pprof = slices.Concat(variants[system], o.flags), "--pprof"
 	}
 	if o.profiles != "" {

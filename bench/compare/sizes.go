@@ -43,7 +43,7 @@ func (o *options) subjects() (all []subject) {
 			all = append(all, subject{name, name, o})
 		}
 		for _, s := range o.sizes {
-			if name == "etcd" && s.shards > 1 {
+			if takesEtcdFlags(name) && s.shards > 1 {
 				continue
 			}
 			sized := *o

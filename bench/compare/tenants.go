@@ -16,8 +16,8 @@ func (o *options) checkTenants() error {
 	if !o.tenants {
 		return nil
 	}
-	if slices.Contains(o.systems, "etcd") || o.withTLS || o.split || o.profiles != "" {
-		return errors.New("--tenants excludes the system etcd, --tls, --split and --profiles")
+	if slices.ContainsFunc(o.systems, takesEtcdFlags) || o.withTLS || o.split || o.profiles != "" {
+		return errors.New("--tenants excludes etcd, miruvor-etcd, --tls, --split and --profiles")
 	}
 	for _, row := range o.rows {
 		if strings.HasPrefix(row, "watch") || strings.HasPrefix(row, "compact") {

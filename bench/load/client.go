@@ -2,9 +2,7 @@ package load
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -29,16 +27,12 @@ func NewClient(endpoints []string, perEndpoint int, shape *Shape, users ...User)
 		users = []User{{}}
 	}
 	c := &Client{shape: shape, users: len(users)}
-	var config *tls.Config
-	if strings.HasPrefix(endpoints[0], "https://") {
-		config = &tls.Config{InsecureSkipVerify: true}
-	}
 	for i := range perEndpoint * c.users {
 		client, err := clientv3.New(clientv3.Config{
 			Endpoints:   endpoints,
 			Username:    users[i%c.users].Name,
 			Password:    users[i%c.users].Password,
-			TLS:         config,
+			TLS:         shape.TLS,
 			DialTimeout: 5 * time.Second,
 			Logger:      zap.NewNop(),
 		})

@@ -2,6 +2,7 @@ package load
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -40,6 +41,8 @@ type Shape struct {
 	Watchers   int
 	// CountsFailures lets a run go on after a call has failed.
 	CountsFailures bool
+	// TLS is for endpoints with https://, and nil for others.
+	TLS *tls.Config
 }
 
 // source is one client's random keys and values.

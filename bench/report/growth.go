@@ -28,6 +28,9 @@ var (
 // metrics returns the columns. Throughput on one machine says little about a cluster's size, unless
 // links bound it.
 func (r *Report) metrics() []metric {
+	if r.Options.KillsLeader {
+		return pauseMetrics
+	}
 	if r.Options.LinkMbit > 0 {
 		return []metric{metrics[0], metrics[2], peerBytes, busiestLink, idleCPUs}
 	}

@@ -53,6 +53,8 @@ type Options struct {
 	// BySize means that the systems' names have their nodes and shards. Clients and Connections
 	// are then those of each node.
 	BySize bool `json:"by_size,omitempty"`
+	// KillsLeader means that each round kills the leader, and that samples have only pauses.
+	KillsLeader bool `json:"kills_leader,omitempty"`
 }
 
 // Row is a workload.
@@ -84,6 +86,11 @@ type Sample struct {
 	// Timeouts and other Failures count calls of a slice. They have no median.
 	Timeouts int `json:"timeouts,omitempty"`
 	Failures int `json:"failures,omitempty"`
+	// PauseUs is the longest time without an acknowledged put, in a slice that kills the leader.
+	// Only a median has PauseMinUs and PauseMaxUs, the extremes of its slices.
+	PauseUs    float64 `json:"pause_us,omitempty"`
+	PauseMinUs float64 `json:"pause_min_us,omitempty"`
+	PauseMaxUs float64 `json:"pause_max_us,omitempty"`
 	LinkSample
 }
 
@@ -108,12 +115,14 @@ func (r *Result) Add(s Sample) {
 		ClientCPUus:  r.median(func(s Sample) float64 { return s.ClientCPUus }),
 		OtherCPUs:    r.median(func(s Sample) float64 { return s.OtherCPUs }),
 		BusiestCPUus: r.median(busiestCPU.value),
+		PauseUs:      r.median(func(s Sample) float64 { return s.PauseUs }),
 		LinkSample: LinkSample{
 			PeerBytes:   r.median(peerBytes.value),
 			BusiestLink: r.median(busiestLink.value),
 			IdleCPUs:    r.median(idleCPUs.value),
 		},
 	}
+	r.Median.PauseMinUs, r.Median.PauseMaxUs = r.pauses()
 }
 
 func (r *Result) median(figure func(Sample) float64) float64 {

@@ -31,6 +31,9 @@ func (r *Report) WriteTable(to io.Writer) error {
 	if r.Options.BySize {
 		return r.writeGrowth(to)
 	}
+	if r.Options.KillsLeader {
+		return r.writePauses(to)
+	}
 	table := newTable(to, "load")
 	for _, row := range r.Rows {
 		row.write(table, r.Systems, row.Title)
@@ -138,11 +141,15 @@ func (r *Report) caption() string {
 	if o.Rounds == 1 {
 		rounds = "One slice"
 	}
+	rounds += fmt.Sprintf(" of %g s", o.SliceSeconds)
+	if o.KillsLeader {
+		rounds = fmt.Sprintf("Kills of each system's leader: %d, interleaved", o.Rounds)
+	}
 	return fmt.Sprintf("%s; %d keys of %d bytes, values of %d bytes.\n"+
-		"%s of %g s; clientv3, %s.\n"+
+		"%s; clientv3, %s.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
 		layout, o.Keys, o.KeyBytes, o.ValueBytes,
-		rounds, o.SliceSeconds, clients,
+		rounds, clients,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
 
