@@ -1,7 +1,22 @@
 // Root creates, changes and deletes a tenant, whose user sees only that one.
 
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { open, put, request, rootPassword } from './fixture.js'
+
+const idle = { state: 'serving', revision: 1, keys: 0, users: [], nodes: [] }
+
+test('the fullest tenant is first, from an edited answer', async (t) => {
+  const tenants = Object.entries({ a: [1, 10], b: [50, 100], c: [9, 10] }).map(
+    ([name, [bytes, quota_bytes]]) => ({ ...idle, name, bytes, quota_bytes }),
+  )
+  const page = await open(t)
+  await page.route('**/v1/tenants', (route) => route.fulfill({ json: { tenants } }))
+  await page.getByLabel('Pages').getByRole('link', { name: 'Tenants' }).click()
+  const names = page.getByRole('table', { name: 'Tenants' }).getByRole('rowheader')
+  await names.first().waitFor()
+  assert.deepEqual(await names.allTextContents(), ['c', 'b', 'a'])
+})
 
 test('the life of a tenant', async (t) => {
   await put('outside', '1')

@@ -28,6 +28,7 @@ export const tenantsPage = reportPage({
     /** @type {{ tenants: Tenant[] }} */
     const { tenants } = await api.json('v1/tenants')
     const found = tenants.filter((t) => t.name.includes(parameters.get('name') ?? ''))
+    found.sort((a, b) => fullness(b) - fullness(a))
     return [
       toolbar(
         button('New tenant', () => edit(), { class: 'primary' }),
@@ -36,10 +37,14 @@ export const tenantsPage = reportPage({
       found.length
         ? table('Tenants', found.slice(0, rowsMax), [...columns, ['Actions', actions]])
         : empty('No tenants.'),
-      found.length > rowsMax && note(`These are the first ${rowsMax} of ${number(found.length)}.`),
+      found.length > rowsMax &&
+        note(`These are the fullest ${rowsMax} of ${number(found.length)}.`),
     ]
   },
 })
+
+/** @param {Tenant} tenant */
+const fullness = ({ bytes, quota_bytes }) => (quota_bytes ? bytes / quota_bytes : 0)
 
 /** @type {import('../lib/table.js').Column<Tenant>[]} */
 const columns = [
