@@ -186,6 +186,10 @@ test('a user with one prefix learns no other keys', async (t) => {
   await request('PUT', 'v1/auth', { enabled: true })
   await putAll(['app/a', 'theirs/b'], 'mine')
   await value('theirs/b')
+  for (const key of ['app/leased', 'theirs/leased']) {
+    const { id } = await (await request('POST', 'v1/leases', { ttl: 600 })).json()
+    await request('PUT', `v1/kv/${key}?lease=${id}`, {})
+  }
   for (const route of ['events', 'samples', 'folders'])
     assert.equal((await fetch(`${cluster.url}v1/${route}`)).status, 401)
 
@@ -197,6 +201,8 @@ test('a user with one prefix learns no other keys', async (t) => {
     await visit(page, name)
     assert.doesNotMatch(await page.content(), /theirs|orders|fat\/|hog|role="alert"/, name)
   }
+  await visit(page, 'Leases')
+  await page.getByRole('table', { name: '1 lease' }).getByText('app/leased').waitFor()
   await visit(page, 'Keys')
   await page.getByRole('button', { name: 'app/' }).click()
   await page.getByRole('button', { name: 'app/a' }).click()
