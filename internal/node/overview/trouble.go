@@ -197,9 +197,16 @@ func (s *Shard) voters() (all, responsive int) {
 func (t *View) diagnoseAlarms() {
 	for _, a := range t.Alarms {
 		name := t.NameOf(a.Node)
+		if name == "default" { // also the name of a tenant
+			name = "node default"
+		}
 		switch a.Kind {
 		case kv.AlarmNoSpace:
 			t.Serves = false
+			if t.IsOfTenant() && t.Shards[0].NoSpace { // the warning has the remedy
+				t.report("the tenant %q has reached its quota (alarm no_space)", t.Shards[0].Tenant)
+				continue
+			}
 			remedy := "make room, then run"
 			if !slices.ContainsFunc(t.Nodes, func(n Node) bool { return n.ID == a.Node }) {
 				remedy = "it was removed since, so run"
