@@ -52,6 +52,9 @@ func AddRemote(cmd *cobra.Command) *Remote {
 		"how long to wait for an answer")
 	r.tls.add(cmd)
 	r.signIn.add(cmd)
+	if err := cmd.RegisterFlagCompletionFunc("tenant", r.completeTenants); err != nil {
+		panic(err) // the flag was added a line above
+	}
 	r.context.add(cmd)
 	cmd.Flags().SetNormalizeFunc(etcdctlFlag)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {

@@ -41,7 +41,7 @@ type userCommand struct {
 func (c *userCommand) addTo(cmd *cobra.Command, args int) *cobra.Command {
 	c.Remote, c.output = AddRemote(cmd), term.NewChoice(term.OutputTable, term.OutputJSON)
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
-	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(args), cobra.NoFileCompletions
+	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(args), c.completeNames
 	return cmd
 }
 
