@@ -153,7 +153,11 @@ func (g *Guard) confirmUnfenced(ctx context.Context, in *Tenant, q target) error
 // mayRun returns an error unless a user may run a transaction.
 func (g *Guard) mayRun(ctx context.Context, u *User, r *rights, t *kv.TxnRequest) error {
 	for _, c := range t.Compares {
-		if err := mayRead(u, r, c.Keys()); err != nil {
+		var at kv.Revision
+		if c.Tombstone { // it tells what happened before that revision
+			at = kv.Revision(max(c.Number, 2) - 1)
+		}
+		if err := mayReadAt(u, r, c.Keys(), at); err != nil {
 			return err
 		}
 	}

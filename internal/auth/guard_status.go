@@ -88,8 +88,9 @@ func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *ri
 }
 
 const (
-	hiddenProblem     = "the cause may name a key, and is shown to users who may read all"
-	hiddenDestination = "(hidden)"
+	hiddenProblem = "the cause may name a key, and is shown to users who may read all"
+	// HiddenDestination stands for the place of the backups, for a user who may not know it.
+	HiddenDestination = "(hidden)"
 )
 
 func (r *rights) readsAll() bool { return r.owner || r.mayRead(kv.Range{}) }
@@ -133,7 +134,7 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 func hideErrors(st *kv.Status) {
 	if st.Backups != nil {
 		backups := *st.Backups
-		if backups.To = hiddenDestination; backups.Problem != "" {
+		if backups.To = HiddenDestination; backups.Problem != "" {
 			backups.Problem = hiddenProblem
 		}
 		st.Backups = &backups

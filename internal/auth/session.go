@@ -119,6 +119,14 @@ func BoundShard(ctx context.Context) kv.ShardID {
 	return kv.DefaultTenant
 }
 
+// BoundName is the name of BoundShard, and empty for the default tenant.
+func BoundName(ctx context.Context) string {
+	if BoundShard(ctx) == kv.DefaultTenant {
+		return ""
+	}
+	return sessionOf(ctx).tenant().Name
+}
+
 // StandingIn returns a node's standing with the cluster ID of the tenant that served a request.
 func StandingIn(ctx context.Context, node kv.Standing) kv.Standing {
 	if s := sessionOf(ctx); s != nil {

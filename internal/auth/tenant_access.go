@@ -66,6 +66,14 @@ func (k *Keeper) TenantOf(ctx context.Context) (Tenant, error) {
 	return copyOf(k.admit(ctx, target{}, anyUser))
 }
 
+// TenantOfKeys is TenantOf for a request about some keys. If one tenant has them all, it is that.
+func (k *Keeper) TenantOfKeys(ctx context.Context, keys kv.Range) (Tenant, error) {
+	if t, err := k.admit(ctx, target{keys: &keys}, anyUser); err == nil {
+		return *t, nil
+	}
+	return k.TenantOf(ctx)
+}
+
 // RequireOwner is TenantOf for what etcd reserves for root, and a tenant may do to itself. what is
 // as for RequireRoot.
 func (k *Keeper) RequireOwner(ctx context.Context, what string) (Tenant, error) {

@@ -71,7 +71,8 @@ func (in *Inspector) run(
 		if err != nil {
 			return err
 		}
-		j := &job{Inspector: in, readable: r, scope: kvjson.Scope{Restricted: r.Restricted}}
+		j := &job{Inspector: in, readable: r}
+		j.scope.Restricted, j.scope.Tenant = r.Restricted, auth.BoundName(ctx)
 		if j.scope.Revision, err = timeline.Current(ctx, in.Cluster); err != nil {
 			return err
 		}
@@ -201,11 +202,13 @@ func (c *keyCursor) advance(v wire.Version, floor kv.Revision) (isNewest, isComp
 	return isNewest, isCompacted
 }
 
-// RevisionAt returns the cluster's revision at a time, which may be compacted. It needs a user. It
-// returns kv.ErrInvalid for the future, and for a time before the first that is known.
-func (in *Inspector) RevisionAt(ctx context.Context, t, now time.Time) (timeline.Moment, error) {
+// RevisionAt returns the revision that the tenant of some keys had at a time. It may be compacted.
+// It needs a user. It returns kv.ErrInvalid for the future, and before the first known time.
+func (in *Inspector) RevisionAt(
+	ctx context.Context, keys kv.Range, t, now time.Time,
+) (timeline.Moment, error) {
 	if in.Users != nil {
-		tenant, err := in.Users.TenantOf(ctx)
+		tenant, err := in.Users.TenantOfKeys(ctx, keys)
 		if err == nil {
 			in, err = in.in(ctx, tenant.Shard)
 		}

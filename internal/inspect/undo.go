@@ -73,7 +73,7 @@ func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*k
 		}
 		u.scope, u.undos = j.scope, &undoRecord{store: j.Cluster}
 		u.source = &storedSpan{j, &u.req, u.undos}
-		return u.run(ctx, in.Users != nil && !in.Users.Open())
+		return u.run(ctx)
 	})
 	if errors.Is(err, kv.ErrCompacted) {
 		err = kv.Because(err, "the keys from before revision %d have been compacted; "+
@@ -100,8 +100,10 @@ type undoKey struct {
 	// compacted. isDeleted is true if that write is known to be a deletion.
 	newest    kv.Revision
 	isDeleted bool
-	// isTakenBack means that undos have taken back all its writes after the span, and no others.
+	// isTakenBack means that undos have taken back all its writes after the span, and none before.
 	isTakenBack bool
+	// reverts is the first revision of an earlier span, if the undo of that has written it in this.
+	reverts kv.Revision
 	// isOvertaken means that it was written after it was listed.
 	isOvertaken bool
 	action      kvjson.UndoAction
@@ -112,7 +114,7 @@ type pass uint8
 
 const (
 	planning pass = iota
-	checkingRights
+	checking
 	writing
 )
 
@@ -127,6 +129,8 @@ type undoJob struct {
 	undos *undoRecord
 
 	pass pass
+	// reverts is the highest of the keys that are written.
+	reverts kv.Revision
 	// written is the revision of the last write.
 	written kv.Highest
 	counts  map[kvjson.UndoAction]int64
@@ -134,14 +138,12 @@ type undoJob struct {
 	named map[kvjson.UndoAction][]undoKey
 }
 
-func (u *undoJob) run(ctx context.Context, needsRights bool) error {
+func (u *undoJob) run(ctx context.Context) error {
 	if u.req.DryRun {
 		return u.runPass(ctx, planning)
 	}
-	if needsRights {
-		if err := u.runPass(ctx, checkingRights); err != nil {
-			return err
-		}
+	if err := u.runPass(ctx, checking); err != nil {
+		return err
 	}
 	return u.runPass(ctx, writing)
 }
@@ -177,7 +179,9 @@ func (u *undoJob) undoRound(ctx context.Context, keys []undoKey) error {
 	u.undos.save(ctx)
 	for _, k := range keys {
 		k.key = bytes.Clone(k.key) // or it would keep its page in memory
-		u.counts[k.action]++
+		if u.counts[k.action]++; k.action.Writes() {
+			u.reverts = max(u.reverts, k.reverts)
+		}
 		u.named[k.action] = append(u.named[k.action], k)
 	}
 	for action, list := range u.named {
@@ -197,7 +201,8 @@ func (u *undoJob) result(err error) (*kvjson.Undo, error) {
 		return u.report(), nil
 	case u.written.Get() != 0:
 		err = kv.Because(err, "some keys are restored, but not all: %v", err)
-	case u.pass == checkingRights && errors.Is(err, kv.ErrPermissionDenied):
+	case u.pass == checking &&
+		(errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrInvalid)):
 		err = kv.Because(err, "%v; nothing was changed", err)
 	}
 	return nil, err
@@ -205,7 +210,7 @@ func (u *undoJob) result(err error) (*kvjson.Undo, error) {
 
 func (u *undoJob) report() *kvjson.Undo {
 	r := &kvjson.Undo{
-		Scope: u.scope, Undoes: u.req.Revision, DryRun: u.req.DryRun,
+		Scope: u.scope, Undoes: u.req.Revision, Reverts: u.reverts, DryRun: u.req.DryRun,
 		Counts: map[kvjson.UndoAction]int64{}, Keys: []kvjson.UndoKey{},
 	}
 	if r.Revision = max(r.Revision, u.written.Get()); u.req.Last != u.req.Revision {

@@ -45,8 +45,8 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 	if err := u.limits.CheckTxn(&txn); err != nil || u.pass == planning {
 		return err
 	}
-	if u.pass == checkingRights {
-		return u.checkRights(ctx, txn.Success)
+	if u.pass == checking {
+		return u.check(ctx, txn)
 	}
 	resp, err := retry(ctx, u.store.Txn, txn) // its compares make it idempotent
 	if err != nil {
@@ -60,14 +60,18 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 	return nil
 }
 
-// checkRights sends writes in the branch that is not taken. A transaction needs the rights to both.
-func (u *undoJob) checkRights(ctx context.Context, writes []kv.Op) error {
-	for _, op := range writes {
+// check finds out whether a transaction would be refused. It needs the rights to both branches, so
+// the writes go into the one that is not taken. A follower refuses compares of deleted keys.
+func (u *undoJob) check(ctx context.Context, txn kv.TxnRequest) error {
+	for _, op := range txn.Success {
 		if op.Put != nil {
 			op.Put.Value = nil
 		}
 	}
-	_, err := retry(ctx, u.store.Txn, kv.TxnRequest{Failure: writes})
+	_, err := retry(ctx, u.store.Txn, kv.TxnRequest{Failure: txn.Success})
+	if err == nil {
+		_, err = retry(ctx, u.store.Txn, kv.TxnRequest{Compares: txn.Compares})
+	}
 	return err
 }
 
@@ -111,10 +115,13 @@ func (u *undoJob) plan(ctx context.Context, keys []undoKey) (txn kv.TxnRequest, 
 			op = kv.Op{Put: &kv.PutRequest{Key: k.key, Value: old.Value, Lease: old.Lease}}
 		}
 		txn.Success = append(txn.Success, op)
-		txn.Compares = append(txn.Compares, kv.Compare{
-			Key: k.key, Target: kv.CompareMod, Number: int64(k.newest),
-			Tombstone: current == nil && k.newest != 0,
-		})
+		unchanged := kv.Compare{
+			Key: k.key, Target: kv.CompareMod, Number: int64(k.newest), Tombstone: current == nil,
+		}
+		if k.newest == 0 {
+			unchanged.Relation, unchanged.Number = kv.Less, int64(u.req.Last+1)
+		}
+		txn.Compares = append(txn.Compares, unchanged)
 	}
 	return txn, nil
 }

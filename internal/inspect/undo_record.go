@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -25,9 +26,10 @@ type undoRecord struct {
 
 const (
 	// undosMax is the number of revisions in the record.
-	undosMax  = 2048
-	undoBytes = 16
-	saveTries = 3
+	undosMax    = 2048
+	undoBytes   = 16
+	saveTries   = 3
+	saveTimeout = 2 * time.Second
 )
 
 // spanOf returns the first revision that an earlier undo has taken back by writing rev, 0 if rev is
@@ -58,6 +60,9 @@ func (r *undoRecord) save(ctx context.Context) {
 	if r == nil {
 		return
 	}
+	// The next undo must know the writes of one that was interrupted.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
+	defer cancel()
 	r.mu.Lock()
 	added := r.unsaved
 	r.unsaved = nil

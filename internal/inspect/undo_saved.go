@@ -16,7 +16,7 @@ import (
 // backup as of the revision before it. It runs in a client, which has the keys to the backups.
 type SavedSpan struct {
 	// DeletedLater returns those of some missing keys that were deleted after a revision, each
-	// with the revision of that. No compare can tell a client, so it is asked before each run.
+	// with the revision of that. It is asked before each run, for the plan.
 	DeletedLater func(
 		ctx context.Context, keys [][]byte, after kv.Revision,
 	) (map[string]kv.Revision, error)
@@ -133,7 +133,7 @@ func (s *SavedSpan) Undo(ctx context.Context, dryRun bool, p *Progress) (*kvjson
 	u := &undoJob{req: s.req, store: s.store, limits: kv.DefaultLimits, source: s, progress: p}
 	u.req.DryRun, u.scope.Revision = dryRun, s.req.Last
 	u.limits.RequestBytesMax = kv.ValueBytesMax // the node knows its own limit
-	return u.result(u.run(ctx, true))
+	return u.result(u.run(ctx))
 }
 
 func (s *SavedSpan) changed(_ context.Context, visit func(undoKey) error) error {

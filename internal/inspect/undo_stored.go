@@ -41,6 +41,9 @@ func (s *storedSpan) changed(ctx context.Context, visit func(undoKey) error) err
 			if isVisited = true; !s.req.Match.fit(v.Key) {
 				continue
 			}
+			if from := s.undos.spanOf(ctx, v.Revision); from < first {
+				k.reverts = from
+			}
 			if err := s.followUndos(ctx, &k); err != nil {
 				return err
 			}
@@ -67,7 +70,7 @@ func (s *storedSpan) followUndos(ctx context.Context, k *undoKey) error {
 		for _, v := range versions {
 			switch {
 			case v.Revision <= s.req.Last:
-				k.isTakenBack = v.Revision < takenBackFrom
+				k.isTakenBack = takenBackFrom >= s.req.Revision
 				return errDecided
 			case v.Revision < takenBackFrom:
 				takenBackFrom = s.undos.spanOf(ctx, v.Revision) // 0 for a client's write

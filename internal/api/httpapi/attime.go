@@ -17,7 +17,8 @@ import (
 
 // revisionAt handles GET /v1/revision.
 func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
-	q := parseQuery(r, "at")
+	q := parseQuery(r, "at", "key", "prefix", "start", "end")
+	keys := q.keys()
 	if q.err != nil {
 		return q.err
 	}
@@ -25,7 +26,7 @@ func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
 	if q.values.Has("at") {
 		at = q.values.Get("at")
 	}
-	m, err := a.moment(w, r, at)
+	m, err := a.moment(w, r, keys, at)
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,9 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 }
 
 // moment returns the revision at a time, and names it and its precision in the response's header.
-func (a *api) moment(w http.ResponseWriter, r *http.Request, text string) (timeline.Moment, error) {
+func (a *api) moment(
+	w http.ResponseWriter, r *http.Request, keys kv.Range, text string,
+) (timeline.Moment, error) {
 	if a.inspector == nil {
 		return timeline.Moment{}, noRoute(w, r)
 	}
@@ -55,7 +58,7 @@ func (a *api) moment(w http.ResponseWriter, r *http.Request, text string) (timel
 	if err != nil {
 		return timeline.Moment{}, err
 	}
-	m, err := a.inspector.RevisionAt(r.Context(), t, now)
+	m, err := a.inspector.RevisionAt(r.Context(), keys, t, now)
 	if err == nil {
 		w.Header().Set(kvjson.AtRevision, strconv.FormatInt(int64(m.Revision), 10))
 		w.Header().Set(kvjson.AtPrecision, strconv.FormatFloat(m.PrecisionSeconds, 'f', -1, 64))
@@ -79,7 +82,12 @@ func (a *api) orAt(offset kv.Revision, handle handler) handler {
 		case offset > 0 && r.Header[lastEventID] != nil:
 			// A watch resumes. A relative time has moved on, and would skip events.
 		default:
-			m, err := a.moment(w, r, values.Get("at"))
+			keys := (&query{values: values}).keys() // handle reports what is wrong with them
+			if strings.HasPrefix(r.URL.Path, keyRoute) {
+				key, _ := a.keyOf(r)
+				keys = kv.PointRange(key)
+			}
+			m, err := a.moment(w, r, keys, values.Get("at"))
 			if err != nil {
 				return err
 			}

@@ -31,7 +31,7 @@ func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
 		if j.Revision != nil {
 			return kv.Invalid("at and revision exclude each other")
 		}
-		m, err := a.moment(w, r, j.At)
+		m, err := a.moment(w, r, kv.Range{}, j.At)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,8 @@ func (a *api) undo(w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	first, last := q.revision("first"), q.revision("last")
 	has := q.values.Has
-	switch isSpan := has("first") || has("last") || has("since") || has("until"); {
+	isSpan := has("first") || has("last") || has("since") || has("until")
+	switch {
 	case q.err != nil:
 		return q.err
 	case r.ContentLength != 0:
@@ -27,11 +28,10 @@ func (a *api) undo(w http.ResponseWriter, r *http.Request) (err error) {
 		return kv.Invalid("revision is missing, it is the one to undo; /v1/history lists them")
 	case isSpan && has("revision"), has("first") && has("since"), has("last") && has("until"):
 		return kv.Invalid("give revision alone, or a span: first or since, and last or until")
-	case isSpan:
-		req.Revision, req.Last, err = a.span(w, r, q, first, last)
 	}
-	if err == nil {
-		req.Match, err = inspect.ParsePatterns(q.values[matchParameter])
+	req.Match, err = inspect.ParsePatterns(q.values[matchParameter])
+	if isSpan && err == nil {
+		req.Revision, req.Last, err = a.span(w, r, q, req.Range(), first, last)
 	}
 	if err != nil {
 		return err
@@ -43,11 +43,11 @@ func (a *api) undo(w http.ResponseWriter, r *http.Request) (err error) {
 
 // span returns the first and the last revision of a query, which may name either by a time.
 func (a *api) span(
-	w http.ResponseWriter, r *http.Request, q *query, first, last kv.Revision,
+	w http.ResponseWriter, r *http.Request, q *query, keys kv.Range, first, last kv.Revision,
 ) (_, _ kv.Revision, _ error) {
 	switch {
 	case q.values.Has("until"):
-		m, err := a.moment(w, r, q.values.Get("until"))
+		m, err := a.moment(w, r, keys, q.values.Get("until"))
 		if last = m.Revision; err != nil {
 			return 0, 0, err
 		}
@@ -55,7 +55,7 @@ func (a *api) span(
 		last = kv.RevisionMax
 	}
 	if q.values.Has("since") {
-		m, err := a.moment(w, r, q.values.Get("since"))
+		m, err := a.moment(w, r, keys, q.values.Get("since"))
 		if first = m.Revision + 1; err != nil {
 			return 0, 0, err
 		}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -109,10 +110,16 @@ func (c *Client) begin(
 }
 
 // RevisionAt returns the cluster's revision at a time, as notation.Time reads it on the node.
-func (c *Client) RevisionAt(ctx context.Context, at string) (m timeline.Moment, err error) {
-	call := &call{method: http.MethodGet, path: "/v1/revision", query: url.Values{"at": {at}}}
+func (c *Client) RevisionAt(
+	ctx context.Context, keys kv.Range, at string,
+) (m timeline.Moment, err error) {
+	call := &call{method: http.MethodGet, path: "/v1/revision", query: RangeQuery(keys)}
+	hasKeys := len(call.query) > 0
+	call.query.Set("at", at)
 	got, err := c.do(ctx, call)
 	switch {
+	case hasKeys && errors.Is(err, kv.ErrInvalid) && strings.Contains(err.Error(), "is unknown"):
+		return c.RevisionAt(ctx, kv.Range{}, at) // release 0.3.0 takes no keys
 	case err == nil:
 		err = got.decode(call, &m)
 	case got != nil && got.status == http.StatusMethodNotAllowed:
@@ -128,4 +135,16 @@ func explainOld(err error) error {
 			"history, undo and --at")
 	}
 	return err
+}
+
+// RangeQuery returns the parameters for a range of keys.
+func RangeQuery(keys kv.Range) url.Values {
+	query := url.Values{}
+	if len(keys.Start) > 0 {
+		query.Set("start", string(keys.Start))
+	}
+	if keys.End != nil {
+		query.Set("end", string(keys.End))
+	}
+	return query
 }

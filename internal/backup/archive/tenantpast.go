@@ -47,7 +47,6 @@ func (t TenantPast) Write(
 	if made, err = p.Write(ctx, w, start.Revision, dir); err == nil && made.Revision != at {
 		err = errTenantGap(at)
 	}
-	made.Coverage = backup.Coverage{} // which is about times
 	return made, err
 }
 

@@ -101,7 +101,7 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 	if b.from != "" {
 		return term.Ended(cmd.Context(), b.fromArchive(cmd, args[0]))
 	}
-	if err := b.resolve(cmd, b.at, &b.revision); err != nil {
+	if err := b.resolve(cmd, kv.Range{}, b.at, &b.revision); err != nil {
 		return err
 	}
 	client, err := b.open()

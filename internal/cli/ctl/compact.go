@@ -63,7 +63,7 @@ func (c *compactCommand) run(cmd *cobra.Command, args []string) (err error) {
 			return err
 		}
 	}
-	if err := c.resolve(cmd, c.at, &oldest); err != nil {
+	if err := c.resolve(cmd, kv.Range{}, c.at, &oldest); err != nil {
 		return err
 	}
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {

@@ -71,7 +71,7 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 		},
 	}
 	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
-	s.reading = addReading(cmd, s.Remote)
+	s.reading = addReading(cmd, s.Remote, func([]string) (kv.Range, error) { return s.keys() })
 	term.AddChoice(cmd, s.output, "format", "", "format of the file")
 	cmd.Flags().BoolVar(&forSheet, "spreadsheet", false,
 		"write CSV in which a spreadsheet keeps 007 and 1.10 as text")

@@ -21,10 +21,10 @@ type reading struct {
 	serializable bool
 }
 
-func addReading(cmd *cobra.Command, remote *Remote) *reading {
+func addReading(cmd *cobra.Command, remote *Remote, keys keysOfArgs) *reading {
 	r := &reading{}
 	cmd.Flags().Int64Var(&r.revision, "revision", 0, "read the keys as of this revision")
-	remote.addAt(cmd, &r.revision, "read the keys as of this time")
+	remote.addAt(cmd, keys, &r.revision, "read the keys as of this time")
 	cmd.Flags().BoolVar(&r.serializable, "serializable", false,
 		"read the endpoint's own replica: lower latency, but\npossibly stale")
 	return r

@@ -54,7 +54,7 @@ them in full.`,
 	h.Remote, h.keyRange = AddRemote(cmd), addKeyRange(cmd)
 	cmd.ValidArgsFunction = h.completeKeys
 	cmd.Flags().Int64Var(&h.revision, "revision", 0, "go back from this revision, else from now")
-	h.addAt(cmd, &h.revision, "go back from this time")
+	h.addAt(cmd, h.keyOrKeys, &h.revision, "go back from this time")
 	cmd.Flags().IntVar(&h.limit, "limit", 20, "show this many revisions")
 	cmd.Flags().BoolVar(&h.deletes, "deletes", false, "show only deletions")
 	cmd.Flags().BoolVar(&h.diff, "diff", false,

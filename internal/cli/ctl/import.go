@@ -264,6 +264,9 @@ func (m *importCommand) finish(
 	if printed := m.print(cmd.OutOrStdout(), sum); err == nil {
 		return printed
 	}
+	if errors.Is(err, etcdimport.ErrOvertaken) {
+		return err
+	}
 	if err := term.Ended(cmd.Context(), err); !errors.Is(err, term.ErrInterrupted) {
 		return fmt.Errorf("%w; run the same command again to continue", err)
 	}

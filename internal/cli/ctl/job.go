@@ -43,13 +43,8 @@ func reportQuery(keys kv.Range, limit int) (url.Values, error) {
 	if limit < 1 || limit > reportRowsMax {
 		return nil, term.Usagef("--limit is %d, it must be from 1 to %d", limit, reportRowsMax)
 	}
-	query := url.Values{"limit": {strconv.Itoa(limit)}}
-	if len(keys.Start) > 0 {
-		query.Set("start", string(keys.Start))
-	}
-	if keys.End != nil {
-		query.Set("end", string(keys.End))
-	}
+	query := httpclient.RangeQuery(keys)
+	query.Set("limit", strconv.Itoa(limit))
 	return query, nil
 }
 

@@ -51,9 +51,17 @@ each line.`,
 	return cmd
 }
 
+// keysOf is keyOrKeys, but scan has already taken its argument for --prefix.
+func (s *scanCommand) keysOf(args []string) (kv.Range, error) {
+	if s.given() {
+		return s.keys()
+	}
+	return s.keyOrKeys(args)
+}
+
 func (s *scanCommand) addFlags(cmd *cobra.Command) {
 	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
-	s.reading = addReading(cmd, s.Remote)
+	s.reading = addReading(cmd, s.Remote, s.keysOf)
 	flags := cmd.Flags()
 	flags.IntVar(&s.limit, "limit", 0, "maximum number of keys, 0 for all")
 	flags.BoolVar(&s.keysOnly, "keys-only", false, "print keys without values")

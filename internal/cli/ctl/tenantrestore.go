@@ -141,7 +141,7 @@ func (c *restoreCommand) rewind(cmd *cobra.Command, args []string) error {
 	}
 	err := at.Resolve(cmd, &rev, func() (m timeline.Moment, err error) {
 		err = c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-			m, err = client.RevisionAt(httpclient.InTenant(ctx, args[0]), at.String())
+			m, err = client.RevisionAt(httpclient.InTenant(ctx, args[0]), kv.Range{}, at.String())
 			return err
 		})
 		query.Set("at", m.At.Format(time.RFC3339Nano)) // it must not move during the question

@@ -31,6 +31,7 @@ type undoCommand struct {
 	dryRun, yes bool
 
 	req    inspect.UndoRequest
+	isOpen bool // the span was given without an end
 	client *httpclient.Client
 	// saved is the span as the backups have it, once the cluster has turned out not to.
 	saved *inspect.SavedSpan
@@ -47,7 +48,7 @@ miruvor history finds the revisions. KEY, --prefix and --match choose among the 
 If the span is compacted, the keys come from the backups.
 
 It first shows what it would do, and on a terminal it asks. Many keys are restored
-in several transactions. If it is interrupted, the same command does the rest.`,
+in several transactions. If it is interrupted, run it again with the same revisions.`,
 		Example: `  miruvor undo 81234 --dry-run
   miruvor undo 81234..81290 --prefix app/
   miruvor undo --since 14:30 --match /registry/namespaces/shop --match '/registry/**/shop/*'`,
@@ -89,36 +90,64 @@ func (u *undoCommand) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	defer u.client.Close()
-	var shown map[kvjson.UndoAction]int64
-	shows := !u.yes && (u.output.Value != term.OutputJSON || term.CanAsk(cmd))
-	again := "the same command"
-	if isOpen := u.req.Last == kv.RevisionMax; u.dryRun || shows || isOpen {
-		plan, err := u.undo(cmd, true)
-		if err != nil {
-			return err
-		}
-		if u.dryRun || writesOf(plan) == 0 {
-			return u.answer(cmd, plan, nil)
-		}
-		if shows {
-			if shown, err = u.confirm(cmd, plan); err != nil {
-				return err
-			}
-		}
-		// What is written from now on is not in the plan, nor in a second attempt.
-		if u.req.Last = plan.Last; isOpen {
-			again += fmt.Sprintf(" with --until %d", int64(max(plan.Last, plan.Undoes)))
-		}
+	shown, isOver, err := u.prepare(cmd)
+	if isOver || err != nil {
+		return err
+	}
+	if u.span.isGivenByTime() || u.isOpen {
+		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: if this is interrupted, %s does the rest\n",
+			u.again())
 	}
 	done, err := u.undo(cmd, false)
 	if err != nil {
 		if !backup.IsFinal(err) || errors.Is(err, kv.ErrStopped) {
 			fmt.Fprintf(cmd.ErrOrStderr(),
-				"miruvor: some keys may be restored; %s does the rest\n", again)
+				"miruvor: some keys may be restored; %s does the rest\n", u.again())
 		}
 		return err
 	}
 	return u.answer(cmd, done, shown)
+}
+
+// prepare makes the plan if it is needed, and ends an open span. shown is as for answer.
+func (u *undoCommand) prepare(
+	cmd *cobra.Command,
+) (shown map[kvjson.UndoAction]int64, isOver bool, _ error) {
+	shows := !u.yes && (u.output.Value != term.OutputJSON || term.CanAsk(cmd))
+	if !u.dryRun && !shows && !u.isOpen && !u.span.isGivenByTime() {
+		return nil, false, nil
+	}
+	plan, err := u.undo(cmd, true)
+	if err != nil {
+		return nil, true, err
+	}
+	if u.dryRun || writesOf(plan) == 0 {
+		return nil, true, u.answer(cmd, plan, nil)
+	}
+	// What is written from now on is not in the plan, nor in a second attempt.
+	u.req.Last = plan.Last
+	if plan.Reverts != 0 && u.span.isGivenByTime() { // a relative time moves with each run
+		return nil, true, kv.Invalid("this would take back an undo that began at revision %d. "+
+			"To finish that, give its span; to take it back, give the span %s",
+			int64(plan.Reverts), u.revisions())
+	}
+	if shows {
+		shown, err = u.confirm(cmd, plan)
+	}
+	return shown, false, err
+}
+
+// revisions returns the span as an argument.
+func (u *undoCommand) revisions() string {
+	return fmt.Sprintf("%d..%d", int64(u.req.Revision), int64(max(u.req.Revision, u.req.Last)))
+}
+
+// again names the command that repeats this one.
+func (u *undoCommand) again() string {
+	if u.span.isGivenByTime() || u.isOpen {
+		return "the same command with the span " + u.revisions()
+	}
+	return "the same command"
 }
 
 // parse completes the request.
@@ -135,7 +164,11 @@ func (u *undoCommand) parse(cmd *cobra.Command, args []string) (err error) {
 	if u.req.Match, err = inspect.ParsePatterns(u.match); err != nil {
 		return term.Usagef("--match: %w", err)
 	}
-	u.req.Revision, u.req.Last, err = u.span.resolve(cmd, u.Remote)
+	if _, err := reportQuery(u.req.Keys, u.req.Limit); err != nil {
+		return err
+	}
+	u.req.Revision, u.req.Last, err = u.span.resolve(cmd, u.Remote, u.req.Range())
+	u.isOpen = u.req.Last == kv.RevisionMax
 	return err
 }
 
@@ -253,6 +286,9 @@ const plannedRunesMax = 120
 func (u *undoCommand) describe(r *kvjson.Undo) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "undo of %s:\n", spanOf(r))
+	if r.Reverts != 0 {
+		fmt.Fprintf(&text, "  take back the undo that began at revision %d\n", int64(r.Reverts))
+	}
 	for _, action := range kvjson.UndoActions {
 		left, heading := r.Counts[action], undoHeadings[action]
 		if r.Last != 0 {

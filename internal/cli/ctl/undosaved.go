@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -21,22 +22,30 @@ import (
 func (u *undoCommand) findPast(cmd *cobra.Command) (archive.Revisions, error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), u.timeout)
 	defer cancel()
+	last, err := u.lastChange(cmd.Context(), u.req.Range(), false) // a prefix may choose the tenant
+	if err != nil {
+		return nil, fmt.Errorf("their tenant is unknown: %w", err)
+	}
+	if last.Restricted {
+		return nil, errors.New("an undo from the backups needs the right to read all its keys; " +
+			"narrow it by --prefix")
+	}
 	ctx = httpclient.InTenant(ctx, auth.DefaultTenant)
 	var tenant kvjson.Tenant
 	status, err := u.client.Status(ctx)
-	if name := u.signIn.tenant; err == nil && name != "" && name != auth.DefaultTenant {
-		tenant, err = u.client.Tenant(ctx, name)
+	if err == nil && last.Tenant != "" {
+		tenant, err = u.client.Tenant(ctx, last.Tenant)
 	}
 	if errors.Is(err, kv.ErrPermissionDenied) {
 		return nil, errors.New("only the cluster's root can read a tenant's from the backups")
 	} else if err != nil {
 		return nil, fmt.Errorf("the backups can't be found: %w", err)
 	}
-	if u.from == "" && status.Backups != nil {
+	if u.from == "" && status.Backups != nil && status.Backups.To != auth.HiddenDestination {
 		u.from = status.Backups.To
 	}
 	if u.from == "" {
-		return nil, errors.New("the node names no backups: give their place with --from")
+		return nil, errors.New("the node names no backups to this user: give their place with --from")
 	}
 	past, err := archive.FindPastOf(cmd.Context(), u.from, &status)
 	if err != nil {
@@ -112,20 +121,27 @@ func (d *laterDeletions) find(
 func (d *laterDeletions) lastDeletion(
 	ctx context.Context, keys kv.Range,
 ) (revision, floor kv.Revision, _ error) {
-	query, err := reportQuery(keys, 1)
-	if err != nil {
-		return 0, 0, err
-	}
-	query.Set("deletes", "true")
-	var report kvjson.History
-	err = d.client.Run(ctx, httpclient.Job{
-		Method: http.MethodGet, Path: "/v1/history", Query: query, SilenceMax: d.timeout,
-		Progress: func(kvjson.JobProgress) {},
-	}, &report)
+	report, err := d.lastChange(ctx, keys, true)
 	if len(report.Changes) > 0 {
 		revision = report.Changes[0].Revision
 	}
 	return revision, report.Compacted, err
+}
+
+// lastChange returns the newest entry in the cluster's history of some keys.
+func (u *undoCommand) lastChange(
+	ctx context.Context, keys kv.Range, onlyDeletes bool,
+) (report kvjson.History, _ error) {
+	query, err := reportQuery(keys, 1)
+	if err != nil {
+		return report, err
+	}
+	query.Set("deletes", strconv.FormatBool(onlyDeletes))
+	err = u.client.Run(ctx, httpclient.Job{
+		Method: http.MethodGet, Path: "/v1/history", Query: query, SilenceMax: u.timeout,
+		Progress: func(kvjson.JobProgress) {},
+	}, &report)
+	return report, err
 }
 
 // findSaved raises the revisions of found by the deletions between two revisions.
@@ -145,7 +161,8 @@ func (d *laterDeletions) findSaved(
 	}
 	if err != nil {
 		return kv.Because(kv.ErrCompacted, "the backups can't tell which keys were deleted after "+
-			"the span: %v. A span without an end restores those too", err)
+			"the span: %v. A span without an end needs no changes, but also takes back all later "+
+			"writes to its keys", err)
 	}
 	return nil
 }

@@ -64,9 +64,11 @@ func (s *spanFlags) parse(cmd *cobra.Command, args []string) (rest []string, err
 }
 
 // resolve returns the span as inspect.UndoRequest has it.
-func (s *spanFlags) resolve(cmd *cobra.Command, r *Remote) (first, last kv.Revision, _ error) {
+func (s *spanFlags) resolve(
+	cmd *cobra.Command, r *Remote, keys kv.Range,
+) (first, last kv.Revision, _ error) {
 	for _, b := range []*bound{&s.since, &s.until} {
-		if err := r.resolve(cmd, &b.At, &b.revision); err != nil {
+		if err := r.resolve(cmd, keys, &b.At, &b.revision); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -84,3 +86,5 @@ func (s *spanFlags) resolve(cmd *cobra.Command, r *Remote) (first, last kv.Revis
 	}
 	return first, last, nil
 }
+
+func (s *spanFlags) isGivenByTime() bool { return s.since.Given() || s.until.Given() }

@@ -49,7 +49,7 @@ shortens long values; -o json prints them in full, one change on each line.`,
 	cmd.ValidArgsFunction = w.completeKeys
 	flags := cmd.Flags()
 	flags.Int64Var(&w.revision, "revision", 0, "start with the changes of this revision, else now")
-	w.at = w.addAt(cmd, &w.revision, "start with the changes after this time")
+	w.at = w.addAt(cmd, w.keyOrKeys, &w.revision, "start with the changes after this time")
 	flags.BoolVar(&w.prev, "prev", false, "print the previous value too")
 	flags.BoolVar(&w.noPut, "no-put", false, "leave puts out")
 	flags.BoolVar(&w.noDelete, "no-delete", false, "leave deletions out")

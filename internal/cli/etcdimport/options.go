@@ -114,8 +114,9 @@ var (
 	ErrNotEmpty = errors.New("the target is not empty: it has keys")
 	// ErrOtherSource is a target with the unfinished import of another cluster.
 	ErrOtherSource = errors.New("the target has an unfinished import of another cluster")
-	// ErrOvertaken means that another import of the prefix began.
-	ErrOvertaken = errors.New("another import of the same keys has started, so this one ends")
+	// ErrOvertaken means that another import of the prefix began, or that this one was abandoned.
+	ErrOvertaken = errors.New(
+		"another import of the same keys has started, or this one was abandoned")
 	// ErrDiffers means that the imported keys differ from the source's.
 	ErrDiffers = errors.New("the target differs from the source")
 )

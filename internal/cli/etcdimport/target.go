@@ -192,7 +192,7 @@ func (t *target) marking(ops []kv.Op, next mark) kv.TxnRequest {
 // commit, whose answer was lost, has written it, or another import has.
 func (t *target) resolveCommit(next mark, found []kv.KeyValue) error {
 	if len(found) == 0 {
-		return fmt.Errorf("%w; it has finished by now, or this one was abandoned", ErrOvertaken)
+		return ErrOvertaken
 	}
 	there, err := decodeMark(found[0].Value)
 	switch {

@@ -85,7 +85,9 @@ func replay(
 		filesort.Discard(file)
 		return nil, made, term.Ended(cmd.Context(), err)
 	}
-	PrintCoverage(cmd.ErrOrStderr(), &made)
+	if _, isByTime := past.(archive.Past); isByTime {
+		PrintCoverage(cmd.ErrOrStderr(), &made)
+	}
 	return &term.Input{Reader: file, Name: place, File: file, Size: made.Bytes}, made, nil
 }
 

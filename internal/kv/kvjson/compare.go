@@ -14,7 +14,7 @@ import (
 // every key in it.
 type Compare struct {
 	Keys
-	// Target is version, create_revision, mod_revision, value or lease, in any case.
+	// Target is version, create_revision, mod_revision, last_write, value or lease, in any case.
 	Target string `json:"target"`
 	// Op is = (or ==), !=, > or <.
 	Op string `json:"op"`
@@ -30,8 +30,14 @@ var (
 	operators = []string{"=", ">", "<", "!="}
 )
 
+// lastWrite is the target mod_revision with kv.Compare.Tombstone.
+const lastWrite = "last_write"
+
 func newCompare(c *kv.Compare) Compare {
 	j := Compare{Target: name(targets, int(c.Target)), Op: name(operators, int(c.Relation))}
+	if c.Tombstone {
+		j.Target = lastWrite
+	}
 	if len(c.RangeEnd) == 0 {
 		j.Key, j.KeyBase64 = encode(c.Key)
 	} else {
@@ -65,9 +71,12 @@ func name(names []string, i int) string {
 func (j *Compare) Decode() (kv.Compare, error) {
 	var c kv.Compare
 	target := slices.Index(targets, strings.ToLower(j.Target))
+	if c.Tombstone = strings.EqualFold(j.Target, lastWrite); c.Tombstone {
+		target = int(kv.CompareMod)
+	}
 	if target < 0 {
-		return c, kv.Invalid("target is %q, it must be one of %s",
-			j.Target, strings.Join(targets, ", "))
+		return c, kv.Invalid("target is %q, it must be one of %s, %s",
+			j.Target, strings.Join(targets, ", "), lastWrite)
 	}
 	relation := slices.Index(operators, strings.Replace(j.Op, "==", "=", 1))
 	if relation < 0 {
@@ -76,6 +85,9 @@ func (j *Compare) Decode() (kv.Compare, error) {
 	c.Target, c.Relation = kv.Target(target), kv.Relation(relation)
 	if err := j.decodeKeys(&c); err != nil {
 		return c, err
+	}
+	if c.Tombstone && c.RangeEnd != nil {
+		return c, kv.Invalid("the target %s needs a key, not a range", lastWrite)
 	}
 	return c, j.decodeValue(&c)
 }

@@ -47,6 +47,8 @@ type Scope struct {
 	Revision kv.Revision `json:"revision"`
 	// Restricted means that the caller may read only some of the keys, and the rest is left out.
 	Restricted bool `json:"restricted,omitempty"`
+	// Tenant has the keys, unless that is the default one.
+	Tenant string `json:"tenant,omitempty"`
 	// OmittedTenants counts the tenants beside the default one, for root if it has named none.
 	OmittedTenants int `json:"omitted_tenants,omitempty"`
 }
@@ -145,10 +147,12 @@ func (a UndoAction) Writes() bool { return a == UndoCreate || a == UndoReplace |
 type Undo struct {
 	Scope
 	// Undoes is the first revision of the span, and Last the last one unless it is the same.
-	Undoes kv.Revision          `json:"undoes"`
-	Last   kv.Revision          `json:"last,omitempty"`
-	DryRun bool                 `json:"dry_run"`
-	Counts map[UndoAction]int64 `json:"counts"`
+	Undoes kv.Revision `json:"undoes"`
+	Last   kv.Revision `json:"last,omitempty"`
+	// Reverts is set if the span has writes of an undo that began before it: to that one's Undoes.
+	Reverts kv.Revision          `json:"reverts_undo_of,omitempty"`
+	DryRun  bool                 `json:"dry_run"`
+	Counts  map[UndoAction]int64 `json:"counts"`
 	// Keys has the lowest keys of each action.
 	Keys []UndoKey `json:"keys"`
 }
