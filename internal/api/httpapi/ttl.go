@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 
+	"github.com/miruvor/miruvor/internal/expiring"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
@@ -11,20 +13,17 @@ import (
 // writeExpiring is write for a put that gets a lease of its own.
 func (a *api) writeExpiring(
 	w http.ResponseWriter, r *http.Request, put *kv.PutRequest, c conditions, ttl int64,
-) (kv.TxnResponse, error) {
-	lease, err := a.store.LeaseGrant(r.Context(), kv.LeaseGrantRequest{TTL: ttl})
-	if err != nil {
-		return kv.TxnResponse{}, err
-	}
-	put.Lease = lease.ID
-	resp, err := a.write(w, r, put.Key, kv.Op{Put: put}, c)
-	_, isRefused := errors.AsType[problemError](err)
-	switch {
-	case err == nil:
-		w.Header()[kvjson.Lease] = []string{leaseText(lease.ID)}
-	case isRefused || errors.Is(err, kv.ErrPermissionDenied):
-		// A client that polls for a lock would pile up leases. If this fails, the lease expires.
-		_, _ = a.store.LeaseRevoke(r.Context(), lease.ID)
-	}
-	return resp, err
+) (resp kv.TxnResponse, _ error) {
+	var refusal error
+	err := expiring.Put(r.Context(), a.store, put, ttl, func() (_ *kv.PutResponse, err error) {
+		if resp, err = a.write(w, r, put.Key, kv.Op{Put: put}, c); err == nil {
+			w.Header()[kvjson.Lease] = []string{leaseText(put.Lease)}
+			return resp.Results[0].Put, nil
+		}
+		if _, isRefused := errors.AsType[problemError](err); isRefused {
+			refusal, err = err, nil
+		}
+		return nil, err
+	})
+	return resp, cmp.Or(err, refusal)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/expiring"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -71,9 +72,9 @@ func (p *putCommand) run(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
-	var grant kv.LeaseGrantRequest
+	var ttl int64
 	if cmd.Flags().Changed("ttl") {
-		if grant.TTL, err = notation.TTL(p.ttl); err != nil {
+		if ttl, err = notation.TTL(p.ttl); err != nil {
 			return term.Usagef("--ttl is %q, %v", p.ttl, err)
 		}
 		if put.Lease != 0 {
@@ -81,30 +82,32 @@ func (p *putCommand) run(cmd *cobra.Command, args []string) error {
 		}
 	}
 	return p.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-		return p.put(ctx, cmd.OutOrStdout(), client, put, grant)
+		return p.put(ctx, cmd.OutOrStdout(), client, put, ttl)
 	})
 }
 
-// put puts a key, with a new lease if grant has a time to live.
+// put puts a key, with a lease of its own unless ttl is 0.
 func (p *putCommand) put(
-	ctx context.Context, out io.Writer, store kv.Store, put *kv.PutRequest,
-	grant kv.LeaseGrantRequest,
-) error {
-	if grant.TTL > 0 {
-		lease, err := store.LeaseGrant(ctx, grant)
-		if put.Lease = lease.ID; err != nil {
-			return err
+	ctx context.Context, out io.Writer, store kv.Store, put *kv.PutRequest, ttl int64,
+) (err error) {
+	var resp kv.TxnResponse
+	write := func() (_ *kv.PutResponse, err error) {
+		resp, err = store.Txn(ctx, p.guard(put.Key, kv.Op{Put: put}))
+		if err != nil || !resp.Succeeded {
+			return nil, err
 		}
+		return resp.Results[0].Put, nil
 	}
-	resp, err := store.Txn(ctx, p.guard(put.Key, kv.Op{Put: put}))
-	if err != nil {
+	if ttl > 0 {
+		err = expiring.Put(ctx, store, put, ttl, write)
+	} else {
+		_, err = write()
+	}
+	switch {
+	case err != nil:
 		return noLease(put.Lease, err)
-	}
-	if resp.Succeeded {
+	case resp.Succeeded:
 		return p.answer(out, resp.Revision, resp.Results[0].Put.Version)
-	}
-	if grant.TTL > 0 {
-		_, _ = store.LeaseRevoke(ctx, put.Lease) // or else it expires
 	}
 	return p.refused(p.Show(put.Key), &resp)
 }

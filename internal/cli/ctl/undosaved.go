@@ -41,11 +41,11 @@ func (u *undoCommand) findPast(cmd *cobra.Command) (archive.Revisions, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("the backups can't be found: %w", err)
 	}
-	if u.from == "" && status.Backups != nil && status.Backups.To != auth.HiddenDestination {
-		u.from = status.Backups.To
+	if b := status.Backups; u.from == "" && b != nil && b.To != auth.HiddenDestination {
+		u.from = b.To
 	}
 	if u.from == "" {
-		return nil, errors.New("the node names no backups to this user: give their place with --from")
+		return nil, errors.New("the node names no backups to you: give their place with --from")
 	}
 	past, err := archive.FindPastOf(cmd.Context(), u.from, &status)
 	if err != nil {
