@@ -153,10 +153,13 @@ func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code in
 		return term.ExitOK, false
 	}
 	if found, _, err := root.Find(words); err == nil {
+		// The shell would keep its cluster, whichever context such a line made current.
+		changesContext := found.HasParent() && found.Parent().Name() == "context" &&
+			found.Name() != "list"
 		for found.HasParent() && found.Parent() != root {
 			found = found.Parent()
 		}
-		if found.GroupID == term.GroupServer || found.Name() == "shell" {
+		if found.GroupID == term.GroupServer || found.Name() == "shell" || changesContext {
 			term.Report(errs, term.Usagef("%s can't run in the shell: type it outside", words[0]))
 			return term.ExitUsage, false
 		}
@@ -191,7 +194,11 @@ func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 	add := func(f *pflag.Flag) {
 		isOfContext := f.Name == "context" || s.IsFromContext(f.Name)
 		if cmd.Flags().Lookup(f.Name) != nil && !(leaves && isOfContext) {
-			args = append(args, "--"+f.Name+"="+strings.Trim(f.Value.String(), "[]"))
+			value := f.Value.String()
+			if f.Value.Type() != "string" { // a list
+				value = strings.Trim(value, "[]")
+			}
+			args = append(args, "--"+f.Name+"="+value)
 		}
 	}
 	s.cmd.Flags().Visit(add)
