@@ -50,7 +50,7 @@ func (c *Client) backupAt(
 	}
 	req.Header.Set("TE", "trailers")
 	req.Header.Set(kvjson.ReadsOwner, "true")
-	resp, err := c.begin(ctx, to, call, req)
+	resp, err := c.begin(ctx, to, call, req, false)
 	if err != nil {
 		return err
 	}

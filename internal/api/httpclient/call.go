@@ -160,7 +160,7 @@ func (c *Client) attempt(ctx context.Context, to *url.URL, call *call) (*reply, 
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.transport.RoundTrip(req)
+	resp, err := c.roundTrip(req, to, !call.writes)
 	if err != nil {
 		return nil, lost(ctx, to, call, sent, err)
 	}

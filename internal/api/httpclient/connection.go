@@ -62,7 +62,7 @@ func (c *Client) connect(ctx context.Context, to *url.URL, call *call) (*connect
 		return nil, err
 	}
 	req.Header.Set("Accept", kvjson.NDJSONType)
-	resp, err := c.transport.RoundTrip(req)
+	resp, err := c.roundTrip(req, to, true)
 	if err != nil {
 		defer cancel(nil)
 		return nil, openError(ctx, to, err)

@@ -64,7 +64,7 @@ func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) e
 		req.Body, req.GetBody, req.ContentLength = io.NopCloser(job.Body), nil, -1
 		silent.Stop()
 	}
-	resp, err := c.begin(ctx, to, call, req)
+	resp, err := c.begin(ctx, to, call, req, job.Method == http.MethodGet)
 	if err != nil {
 		return err
 	}
@@ -90,13 +90,14 @@ func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) e
 }
 
 // begin sends the request of a call, and returns a successful response. The caller closes its body.
+// repeats is as for roundTrip.
 func (c *Client) begin(
-	ctx context.Context, to *url.URL, call *call, req *http.Request,
+	ctx context.Context, to *url.URL, call *call, req *http.Request, repeats bool,
 ) (*http.Response, error) {
 	sent := false
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent = true }}
 	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
-	resp, err := c.transport.RoundTrip(req)
+	resp, err := c.roundTrip(req, to, repeats)
 	switch {
 	case err != nil:
 		return nil, lost(ctx, to, call, sent, err)

@@ -2,8 +2,13 @@ package httpclient
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net/http"
+	"net/url"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -49,6 +54,85 @@ func (c *Client) answers(ctx context.Context, at int) bool {
 	}
 	resp, err := c.transport.RoundTrip(req)
 	return err == nil && resp.Body.Close() == nil
+}
+
+// IsFrozen reports whether an endpoint, given by its index, answers no probe within
+// Options.Patience, while another does.
+func (c *Client) IsFrozen(ctx context.Context, at int) bool {
+	answers := func(at int) bool {
+		ctx, cancel := context.WithTimeout(ctx, c.patience)
+		defer cancel()
+		return c.answers(ctx, at)
+	}
+	if len(c.endpoints) == 1 || answers(at) {
+		return false
+	}
+	for other := range c.endpoints {
+		if other != at && answers(other) {
+			return true
+		}
+	}
+	return false
+}
+
+var errFrozen = errors.New("it has stopped answering")
+
+// roundTrip sends a request. With Options.Patience, one that another endpoint can repeat ends with
+// errFrozen once its endpoint is silent and IsFrozen.
+func (c *Client) roundTrip(req *http.Request, to *url.URL, repeats bool) (*http.Response, error) {
+	if !repeats || c.patience == 0 || len(c.endpoints) == 1 {
+		return c.transport.RoundTrip(req)
+	}
+	body := &watchedBody{}
+	body.ctx, body.cancel = context.WithCancelCause(req.Context())
+	go c.endIfFrozen(body, slices.Index(c.endpoints, to))
+	resp, err := c.transport.RoundTrip(req.WithContext(body.ctx))
+	if err != nil {
+		defer body.cancel(nil)
+		return nil, body.explain(err)
+	}
+	body.ReadCloser, resp.Body = resp.Body, body
+	return resp, nil
+}
+
+// endIfFrozen returns when the request has ended.
+func (c *Client) endIfFrozen(b *watchedBody, at int) {
+	for {
+		select {
+		case <-b.ctx.Done():
+			return
+		case <-time.After(c.patience / 2):
+		}
+		if !b.hasRead.Swap(false) && c.IsFrozen(b.ctx, at) && !b.hasRead.Load() {
+			b.cancel(errFrozen)
+		}
+	}
+}
+
+// watchedBody is the body of a response that roundTrip may end.
+type watchedBody struct {
+	io.ReadCloser
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	hasRead atomic.Bool
+}
+
+func (b *watchedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.hasRead.Store(true)
+	return n, b.explain(err)
+}
+
+func (b *watchedBody) Close() error {
+	defer b.cancel(nil)
+	return b.ReadCloser.Close()
+}
+
+func (b *watchedBody) explain(err error) error {
+	if err != nil && !errors.Is(err, io.EOF) && errors.Is(context.Cause(b.ctx), errFrozen) {
+		return errFrozen
+	}
+	return err
 }
 
 // noteAnswer records whether the endpoint of a call has answered.

@@ -76,6 +76,9 @@ func (b *benchCommand) run(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("remove") {
 		return b.removeRun(cmd)
 	}
+	if err := b.dropFrozenEndpoints(cmd); err != nil {
+		return err
+	}
 	if err := b.complete(cmd, args); err != nil {
 		return err
 	}
@@ -104,6 +107,25 @@ func (b *benchCommand) run(cmd *cobra.Command, args []string) error {
 			"them, type %s", cause, b.removal(run)))
 	}
 	return err
+}
+
+// dropFrozenEndpoints keeps the load from nodes at which each call would fail.
+func (b *benchCommand) dropFrozenEndpoints(cmd *cobra.Command) error {
+	return b.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		var live []string
+		for at, endpoint := range b.endpoints {
+			if client.IsFrozen(ctx, at) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s does not answer, and gets no load\n",
+					endpoint)
+			} else {
+				live = append(live, endpoint)
+			}
+		}
+		if len(live) > 0 {
+			b.endpoints = live
+		}
+		return nil
+	})
 }
 
 // readsAllShards fails if a shard can't be read: the load would then end without a
