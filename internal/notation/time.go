@@ -18,6 +18,8 @@ var (
 	// decoration is what logs and programs print around a time.
 	decoration = regexp.MustCompile(
 		`^TIME=|^["\[]|["\]]$| M=[+-][\d.]+$|^(MON|TUE|WED|THU|FRI|SAT|SUN),? `)
+	// klogForm is that of Kubernetes' logs: a level, the month and the day, and a time of day.
+	klogForm    = regexp.MustCompile(`^[IWEF]?(\d{4} \d\d:\d\d:\d\d(?:\.\d+)?)$`)
 	namedOffset = regexp.MustCompile(`( [+-]\d{4}) [A-Z]+$`)
 	oneForm     = regexp.MustCompile(`^an? `)
 )
@@ -54,6 +56,11 @@ func Time(text string, now time.Time) (time.Time, error) {
 		text = found[1]
 	}
 	text = namedOffset.ReplaceAllString(decoration.ReplaceAllString(text, ""), "$1")
+	if found := klogForm.FindStringSubmatch(text); found != nil {
+		if t, err := time.ParseInLocation("0102 15:04:05", found[1], now.Location()); err == nil {
+			return inLastYear(t, now), nil
+		}
+	}
 	today, yesterday := now.Format(time.DateOnly), now.AddDate(0, 0, -1).Format(time.DateOnly)
 	text = strings.NewReplacer("TODAY", today, "YESTERDAY", yesterday).Replace(text)
 	if colon := strings.IndexByte(text, ':'); colon == 1 || colon == 2 {
@@ -70,13 +77,20 @@ func Time(text string, now time.Time) (time.Time, error) {
 			return t, errors.New("its zone is not known here: write an offset, such as +02:00")
 		}
 		if t.Year() == 0 {
-			if t = t.AddDate(now.Year(), 0, 0); t.Sub(now) > day {
-				t = t.AddDate(-1, 0, 0)
-			}
+			t = inLastYear(t, now.Add(day)) // the log may be of another zone
 		}
 		return t, nil
 	}
 	return time.Time{}, errTime
+}
+
+// inLastYear moves t from the year 0 to the last one that has its date, and is not after limit.
+func inLastYear(t, limit time.Time) time.Time {
+	for year := limit.Year(); ; year-- {
+		if moved := t.AddDate(year, 0, 0); moved.Month() == t.Month() && !moved.After(limit) {
+			return moved
+		}
+	}
 }
 
 func timeLayouts() []string {
