@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -260,7 +262,25 @@ func (c *call) writeLine(by meter.Caller, took time.Duration, err error) {
 		line = kvjson.AppendField(append(line, ','), "error", []byte(err.Error()))
 	}
 	line = c.appendMeasured(line, took, err)
-	_, _ = a.log.Write(append(line, "}\n"...)) // it counts what it drops
+	_, _ = a.log.Write(escapeControls(append(line, "}\n"...))) // it counts what it drops
+}
+
+// escapeControls escapes DEL and the C1 controls in valid JSON, which allows them. The log may go
+// to a terminal.
+func escapeControls(line []byte) []byte {
+	isControl := func(r rune) bool { return r >= 0x7f && r <= 0x9f }
+	if !bytes.ContainsFunc(line, isControl) {
+		return line
+	}
+	var escaped []byte
+	for _, r := range string(line) {
+		if isControl(r) {
+			escaped = fmt.Appendf(escaped, `\u%04x`, r)
+		} else {
+			escaped = utf8.AppendRune(escaped, r)
+		}
+	}
+	return escaped
 }
 
 func (c *call) appendMeasured(line []byte, took time.Duration, err error) []byte {

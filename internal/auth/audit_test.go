@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"unicode"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -41,6 +42,9 @@ func inAuditedBy(t *testing.T, policy auth.Policy, f func(c *cluster, take func(
 		f(&cluster{t, store, guard, guard}, func() []auditLine {
 			var lines []auditLine
 			for text := range strings.Lines(log.String()) {
+				if strings.ContainsFunc(strings.TrimSuffix(text, "\n"), unicode.IsControl) {
+					t.Errorf("a control character is in %q", text)
+				}
 				var line auditLine
 				if err := json.Unmarshal([]byte(text), &line); err != nil {
 					t.Fatalf("%v: %s", err, text)
@@ -50,6 +54,17 @@ func inAuditedBy(t *testing.T, policy auth.Policy, f func(c *cluster, take func(
 			log.Reset()
 			return lines
 		})
+	})
+}
+
+func TestTheLogEscapesControls(t *testing.T) {
+	inAudited(t, func(c *cluster, take func() []auditLine) {
+		const key = "\x1b\x7f\u0080\u009b2J\u009f\u00a0é"
+		_, _ = c.here.Front().Range(c.t.Context(),
+			kv.RangeRequest{Range: kv.PointRange([]byte(key))})
+		if lines := take(); len(lines) != 1 || lines[0].Keys[0]["key"] != key {
+			c.t.Errorf("the log is %+v", lines)
+		}
 	})
 }
 
