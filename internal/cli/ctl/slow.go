@@ -44,10 +44,15 @@ func newSlow() *cobra.Command {
 	term.AddChoice(cmd, output, "output", "o", "output format")
 	var q meter.SlowQuery
 	cmd.Flags().IntVar(&q.Limit, "limit", meter.SlowLimitDefault, "the most requests to show")
-	cmd.Flags().DurationVar(&q.Since, "since", 0, "leave out requests that are older than this")
+	since := cmd.Flags().String("since", "",
+		"only requests from this `time` on, such as 10m or 14:30")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if most := meter.SlowLimitMax; q.Limit < 1 || q.Limit > most {
 			return term.Usagef("--limit is %d, it must be from 1 to %d", q.Limit, most)
+		}
+		var err error
+		if q.Since, err = slowAge(*since, time.Now()); err != nil {
+			return term.Usagef("--since is %q: %v", *since, err)
 		}
 		return remote.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 			report, err := client.Slow(ctx, q)
@@ -61,6 +66,16 @@ func newSlow() *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// slowAge returns the age of a time for meter.SlowQuery, in which 0 means all requests.
+func slowAge(since string, now time.Time) (time.Duration, error) {
+	if age, err := notation.Duration(cmp.Or(since, "0")); err == nil && age >= 0 {
+		return age, nil
+	}
+	const ageMax = 365 * 24 * time.Hour // nodes refuse more
+	t, err := notation.Time(since, now)
+	return min(max(now.Sub(t), 1), ageMax), err
 }
 
 func printSlow(out io.Writer, report *meter.SlowReport) error {
