@@ -15,7 +15,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
-	"github.com/miruvor/miruvor/internal/cli/valuetext"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -166,12 +165,7 @@ func versionCells(c *kvjson.Change, decodes bool) string {
 	if c.Deletes > 0 {
 		return "delete\t-"
 	}
-	whole := kvjson.Join(c.Value, c.ValueBase64)
-	if object, ok := valuetext.Kubernetes(whole); ok && decodes {
-		whole = fmt.Appendf(nil, "(%s %s, %s)", object.APIVersion, object.Kind,
-			notation.Size(int64(len(whole))))
-	}
-	value := term.Shortened(term.Printable(whole), shownValueMax)
+	value := valueCell(kvjson.Join(c.Value, c.ValueBase64), decodes)
 	if c.Lease != 0 {
 		value += fmt.Sprintf("  (lease %d)", int64(c.Lease))
 	}

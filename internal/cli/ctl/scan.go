@@ -15,8 +15,10 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/cli/valuetext"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 type scanCommand struct {
@@ -210,7 +212,7 @@ func (s *scanCommand) printer(out io.Writer) pairPrinter {
 	}
 	return &tablePrinter{
 		table:  tabwriter.NewWriter(out, 0, 0, 2, ' ', 0),
-		syntax: s.KeySyntax, keysOnly: s.keysOnly,
+		syntax: s.KeySyntax, keysOnly: s.keysOnly, decodes: term.IsTerminal(out),
 	}
 }
 
@@ -236,11 +238,23 @@ const (
 	alignedRows = 1000
 )
 
+// valueCell returns a value for a table. With decodes, an object of Kubernetes is only named.
+func valueCell(value []byte, decodes bool) string {
+	if decodes {
+		if object, ok := valuetext.Kubernetes(value); ok {
+			value = fmt.Appendf(nil, "(%s %s, %s)", object.APIVersion, object.Kind,
+				notation.Size(int64(len(value))))
+		}
+	}
+	return term.Shortened(term.Printable(value), shownValueMax)
+}
+
 // tablePrinter prints a table with columns that are aligned over some rows.
 type tablePrinter struct {
 	table    *tabwriter.Writer
 	syntax   *term.KeySyntax
 	keysOnly bool
+	decodes  bool
 	rows     int
 }
 
@@ -255,7 +269,7 @@ func (p *tablePrinter) print(pair *kv.KeyValue) error {
 	p.rows++
 	fmt.Fprintf(p.table, "%s\t%d", p.syntax.Show(pair.Key), int64(pair.ModRevision))
 	if !p.keysOnly {
-		fmt.Fprintf(p.table, "\t%s", term.Shortened(term.Printable(pair.Value), shownValueMax))
+		fmt.Fprintf(p.table, "\t%s", valueCell(pair.Value, p.decodes))
 	}
 	if _, err := fmt.Fprintln(p.table); err != nil || p.rows%alignedRows != 0 {
 		return err

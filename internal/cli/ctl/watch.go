@@ -130,6 +130,7 @@ func (w *watchCommand) print(out io.Writer, resp *kv.WatchResponse) error {
 			"compacted; begin with --revision %[1]d", int64(resp.Compacted))
 	}
 	var text []byte
+	decodes := term.IsTerminal(out)
 	for i := range resp.Events {
 		if w.done() {
 			break
@@ -137,7 +138,7 @@ func (w *watchCommand) print(out io.Writer, resp *kv.WatchResponse) error {
 		if w.output.Value == term.OutputJSON {
 			text = append(kvjson.AppendEvent(text, &resp.Events[i]), '\n')
 		} else {
-			text = w.appendRow(text, &resp.Events[i])
+			text = w.appendRow(text, &resp.Events[i], decodes)
 		}
 		w.shown++
 	}
@@ -147,19 +148,18 @@ func (w *watchCommand) print(out io.Writer, resp *kv.WatchResponse) error {
 
 // appendRow appends a row of the table, with the header before the first. Only the
 // first columns are aligned, since later rows are not known yet.
-func (w *watchCommand) appendRow(text []byte, event *kv.Event) []byte {
+func (w *watchCommand) appendRow(text []byte, event *kv.Event, decodes bool) []byte {
 	if w.shown == 0 {
 		text = append(text, "REVISION  CHANGE  KEY  VALUE\n"...)
 	}
-	change, value := "put", "  "+term.Shortened(term.Printable(event.KV.Value), shownValueMax)
+	change, value := "put", "  "+valueCell(event.KV.Value, decodes)
 	if event.Deleted {
 		change, value = "delete", ""
 	}
 	text = fmt.Appendf(text, "%-8d  %-6s  %s%s", int64(event.KV.ModRevision), change,
 		w.Show(event.KV.Key), value)
 	if event.Prev != nil {
-		before := term.Shortened(term.Printable(event.Prev.Value), shownValueMax)
-		text = fmt.Appendf(text, "  (was %s)", before)
+		text = fmt.Appendf(text, "  (was %s)", valueCell(event.Prev.Value, decodes))
 	}
 	return append(text, '\n')
 }
