@@ -48,6 +48,7 @@ type importCommand struct {
 	from               sourceFlags
 	prefix, fromTenant string
 	dryRun, abandons   bool
+	yes                bool
 	options            etcdimport.Options
 	output             *term.Choice
 }
@@ -79,6 +80,7 @@ func newImport() *cobra.Command {
 	flags.BoolVar(&o.Overwrite, "overwrite", false,
 		"replace the target's keys, and delete those that the\nsource does not have")
 	flags.BoolVar(&m.dryRun, "dry-run", false, "list the keys that would change, and change none")
+	flags.BoolVarP(&m.yes, "yes", "y", false, "do not ask before --overwrite replaces keys")
 	flags.BoolVar(&m.abandons, "abandon", false,
 		"give up the unfinished import of --prefix; its keys stay")
 	flags.BoolVar(&o.Verify, "verify", false, "compare all keys of both sides at the end")
@@ -221,6 +223,9 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
 	if m.dryRun {
 		return term.Ended(cmd.Context(), adviseOverwrite(m.preview(cmd, o)))
+	}
+	if err := m.confirm(cmd, o); err != nil {
+		return term.Ended(cmd.Context(), adviseOverwrite(err))
 	}
 	o.Progress = progress.show
 	sum, err := etcdimport.Import(cmd.Context(), o)

@@ -42,3 +42,23 @@ func (m *importCommand) preview(cmd *cobra.Command, o etcdimport.Options) error 
 	}
 	return err
 }
+
+// confirm asks a person before --overwrite replaces or deletes keys.
+func (m *importCommand) confirm(cmd *cobra.Command, o etcdimport.Options) error {
+	if !o.Overwrite || m.yes || !term.CanAsk(cmd) {
+		return nil
+	}
+	line, counts := term.NewStatusLine(cmd.ErrOrStderr()), map[etcdimport.Action]int64{}
+	line.Show("looking for keys that would be lost; --yes skips this")
+	err := etcdimport.Preview(cmd.Context(), o, func(d etcdimport.Difference) error {
+		counts[d.Action]++
+		return nil
+	})
+	line.Clear()
+	replaced, deleted := counts[etcdimport.Replace], counts[etcdimport.Delete]
+	if err != nil || replaced+deleted == 0 {
+		return err
+	}
+	return term.Confirm(cmd, fmt.Sprintf("Replace %s and delete %s of the target?",
+		countOfKeys(replaced), countOfKeys(deleted)))
+}
