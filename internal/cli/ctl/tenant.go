@@ -191,15 +191,15 @@ func newTenantSet() *cobra.Command {
 }
 
 func newTenantDelete() *cobra.Command {
-	c, yes := &tenantCommand{}, false
+	c, yes, dryRun := &tenantCommand{}, false, false
 	cmd := c.addTo(&cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a tenant with all its keys",
 		Long: `Delete a tenant with its keys, history and leases, and the user that was created
 with it. Its other users may do nothing until they get another tenant.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !yes && term.CanAsk(cmd) {
-				if err := c.confirmDelete(cmd, args[0]); err != nil {
+			if dryRun || !yes && term.CanAsk(cmd) {
+				if err := c.confirmDelete(cmd, args[0], dryRun); err != nil || dryRun {
 					return err
 				}
 			}
@@ -213,23 +213,37 @@ with it. Its other users may do nothing until they get another tenant.`,
 		},
 	}, 1)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }
 
-func (c *tenantCommand) confirmDelete(cmd *cobra.Command, name string) error {
-	var t kvjson.Tenant
-	err := c.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
-		t, err = client.Tenant(ctx, name)
-		return err
-	})
+// confirmDelete asks before a tenant is deleted, or for a dry run prints what would be lost.
+func (c *tenantCommand) confirmDelete(cmd *cobra.Command, name string, dryRun bool) error {
+	t, err := c.tenant(cmd, name)
 	if err != nil {
 		return err
 	}
+	what := fmt.Sprintf("the tenant %s with %s", t.Name, keysOfTenant(&t))
+	if dryRun {
+		return c.printDryRun(cmd, tenantDryRun{Action: "delete", Name: name, Now: &t}, what)
+	}
+	return term.Confirm(cmd, "Delete "+what+"?")
+}
+
+func (c *tenantCommand) tenant(cmd *cobra.Command, name string) (t kvjson.Tenant, err error) {
+	err = c.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		t, err = client.Tenant(ctx, name)
+		return err
+	})
+	return t, err
+}
+
+func keysOfTenant(t *kvjson.Tenant) string {
 	keys := countOfKeys(t.Keys)
 	if t.Revision == 0 || t.State == kvjson.TenantLost { // no replica knows them
 		if keys = "all its keys"; t.Prefix != "" {
 			keys += ", also those that default may still have"
 		}
 	}
-	return term.Confirm(cmd, fmt.Sprintf("Delete the tenant %s with %s?", t.Name, keys))
+	return keys
 }

@@ -22,7 +22,7 @@ import (
 // restoreCommand is tenant restore or tenant rewind.
 type restoreCommand struct {
 	tenantCommand
-	yes              bool
+	yes, dryRun      bool
 	from, user, to   string
 	quotaBytes, bump int64
 	at               *term.At
@@ -56,6 +56,7 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 	term.AddSize(flags, &c.quotaBytes, "quota", 0, "new limit for keys and values")
 	flags.Int64Var(&c.bump, "bump-revision", 0, "skip this many revisions, and compact")
 	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	flags.BoolVar(&c.dryRun, "dry-run", false, dryRunUsage)
 	c.at = term.AddAt(cmd, "keys as of this time")
 	offline.AddDecryption(cmd)
 	return cmd
@@ -70,6 +71,9 @@ func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer in.Close()
+	if c.dryRun {
+		return c.previewRestore(cmd, args[0], in.Label(args[1]))
+	}
 	job := httpclient.TenantJob(args[0], "restore", url.Values{
 		"from_tenant": {c.from}, "quota_bytes": {strconv.FormatInt(c.quotaBytes, 10)},
 		"bump_revision": {strconv.FormatInt(c.bump, 10)},
@@ -120,7 +124,8 @@ by 10 million and is compacted, so that clients list again.`,
 	flags.StringVar(&c.to, "to", "", "--revision or --at")
 	flags.Lookup("to").Hidden = true
 	cmd.MarkFlagsMutuallyExclusive("revision", "at", "to")
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	flags.BoolVar(&c.dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }
 
@@ -147,6 +152,9 @@ func (c *restoreCommand) rewind(cmd *cobra.Command, args []string) error {
 		query.Set("at", m.At.Format(time.RFC3339Nano)) // it must not move during the question
 		return m, err
 	})
+	if err == nil && c.dryRun {
+		return c.previewRewind(cmd, args[0], kv.Revision(rev))
+	}
 	if err == nil {
 		err = c.confirm(cmd, args[0], fmt.Sprintf("by that of revision %d", rev))
 	}
@@ -158,12 +166,8 @@ func (c *restoreCommand) rewind(cmd *cobra.Command, args []string) error {
 
 // confirm asks before a tenant's data is replaced. It returns kv.ErrTenantNotFound.
 func (c *restoreCommand) confirm(cmd *cobra.Command, name, by string) error {
-	var t kvjson.Tenant
-	err := c.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
-		t, err = client.Tenant(ctx, name)
-		return err
-	})
-	if err != nil || c.yes {
+	t, err := c.tenant(cmd, name)
+	if err != nil || c.yes || c.dryRun {
 		return err
 	}
 	return term.Confirm(cmd, fmt.Sprintf("Replace all data of the tenant %s, now at revision %d, "+
