@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -56,12 +57,18 @@ var sameVerbs = [][]string{
 	{"add", "create"}, {"get", "show"}, {"delete", "remove", "rm", "del"}, {"list", "ls"},
 }
 
+// ownVerbs has the subcommands with a verb of their own, and the usual one for what they do.
+var ownVerbs = map[string]string{
+	"context save": "add", "lease grant": "add", "lease ttl": "get", "lease revoke": "delete",
+}
+
 // addAliases adds the other names to the commands below cmd.
 func addAliases(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		sub.Aliases = append(sub.Aliases, commandAliases[sub.Name()]...)
+		usual := cmp.Or(ownVerbs[cmd.Name()+" "+sub.Name()], sub.Name())
 		for _, verbs := range sameVerbs {
-			if !cmd.HasParent() || !slices.Contains(verbs, sub.Name()) {
+			if !cmd.HasParent() || !slices.Contains(verbs, usual) {
 				continue
 			}
 			for _, verb := range verbs {
@@ -149,15 +156,12 @@ func (t *typedArgs) takeKey(arg string, rest []string) []string {
 	return rest
 }
 
-// takeShort takes short flags such as -o json; etcdctl has -w for that. Any other
-// argument, such as -5 or -hello, is a key or a value.
+// takeShort takes short flags such as -o json. Any other argument, such as -5 or -hello, is a key
+// or a value.
 func (t *typedArgs) takeShort(arg string, rest []string) []string {
 	if arg == "-h" && t.cmd.Name() == "put" && len(t.keys) == 1 && len(rest) == 0 {
 		t.changed = true // it is the value or asks for help: put explains both
 		return rest
-	}
-	if arg[1] == 'w' {
-		arg, t.changed = "-o"+arg[2:], true
 	}
 	flag := t.cmd.Flags().ShorthandLookup(arg[1:2])
 	if flag == nil || flag.NoOptDefVal != "" && len(arg) > 2 {

@@ -13,7 +13,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -88,16 +90,49 @@ func (f *File) Get(name string) (Context, error) {
 	return c, fmt.Errorf("there is no context %q, only %s", name, strings.Join(f.Names(), ", "))
 }
 
-// Write replaces the file atomically. Only its owner may read it.
-func (f *File) Write() error {
+// Change reads the file, calls change, and writes and returns the result. It waits for other
+// processes that do the same.
+func Change(change func(*File) error) (*File, error) {
 	path := Path()
 	if path == "" {
-		return fmt.Errorf("%w: there is no home directory; set %s", fs.ErrNotExist, PathEnv)
+		return nil, fmt.Errorf("%w: there is no home directory; set %s", fs.ErrNotExist, PathEnv)
 	}
-	text, err := yaml.Marshal(f)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	held, err := lock(path + ".lock")
+	if err != nil {
+		return nil, err
+	}
+	defer held.Close()
+	f, err := Read()
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
+		err = change(f)
 	}
+	if err != nil {
+		return nil, err
+	}
+	return f, f.write(path)
+}
+
+const lockWaitMax = 30 * time.Second
+
+// lock takes the lock that data directories have too, which ends with its process.
+func lock(path string) (io.Closer, error) {
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		held, err := vfs.Default.Lock(path)
+		if _, cannotOpen := errors.AsType[*fs.PathError](err); err == nil || cannotOpen {
+			return held, err
+		}
+		if time.Since(began) > lockWaitMax {
+			return nil, fmt.Errorf("locking %s: %w", path, err)
+		}
+	}
+}
+
+// write replaces the file atomically. Only its owner may read it.
+func (f *File) write(path string) error {
+	text, err := yaml.Marshal(f)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func newContext() *cobra.Command {
-	return term.WithSubcommands(&cobra.Command{
+	cmd := term.WithSubcommands(&cobra.Command{
 		Use:   "context",
 		Short: "Save the endpoints and credentials of clusters",
 		Long: `A context has the endpoints, certificates, user and tenant for one cluster.
@@ -26,7 +26,12 @@ endpoints, they use the current one.`,
 		Example: `  miruvor context save prod --endpoints 10.0.0.1 --cacert ca.crt --user root
   miruvor context save cp --from kubeadm
   miruvor status --context prod`,
-	}, newContextSave(), newContextUse(), newContextList(), newContextDelete())
+	}, newContextSave(), newContextUse(), newContextList(), newContextShow(), newContextDelete())
+	for _, sub := range cmd.Commands() {
+		output := term.NewChoice(term.OutputTable, term.OutputJSON)
+		term.AddChoice(sub, output, "output", "o", "output format")
+	}
+	return cmd
 }
 
 var contextName = regexp.MustCompile(`^\w[\w.@-]*$`)
@@ -39,7 +44,7 @@ func newContextSave() *cobra.Command {
 		Long: `Check that a cluster accepts the given flags and variables, and save them. The
 password is saved too, in a file that only you may read. Certificates are saved as paths.`,
 		Example: `  miruvor context save prod --endpoints 10.0.0.1 --cacert ca.crt --user root
-  miruvor context save old --from etcdctl
+  miruvor context save test --from etcdctl    # if its variables point to Miruvor
   sudo miruvor context save cp --from kubeadm`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -56,6 +61,10 @@ password is saved too, in a file that only you may read. Certificates are saved 
 			_, err := client.Status(ctx)
 			return err
 		}); err != nil {
+			if from != "" && r.IsFromContext("endpoints") {
+				err = fmt.Errorf("%w; the endpoints from %s must be Miruvor's, not those of an "+
+					"etcd: --endpoints replaces them", err, from)
+			}
 			return fmt.Errorf("nothing was saved: %w", err)
 		}
 		return changeContexts(func(f *contexts.File) (err error) {
@@ -101,20 +110,18 @@ func (r *Remote) asContext() (c contexts.Context, err error) {
 	return c, err
 }
 
-// changeContexts changes the file, and prints what was done.
+// changeContexts changes the file, and prints what was done, or as JSON all contexts.
 func changeContexts(
 	change func(*contexts.File) error, cmd *cobra.Command, done string, args ...any,
 ) error {
-	f, err := contexts.Read()
-	if err == nil {
-		err = change(f)
+	f, err := contexts.Change(change)
+	switch {
+	case err != nil:
+		return err
+	case wantsJSON(cmd):
+		return printContexts(cmd, f, f.Names())
 	}
-	if err == nil {
-		err = f.Write()
-	}
-	if err == nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), done+"\n", args...)
-	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), done+"\n", args...)
 	return err
 }
 
@@ -178,33 +185,61 @@ type listedContext struct {
 }
 
 func newContextList() *cobra.Command {
-	output := term.NewChoice(term.OutputTable, term.OutputJSON)
-	cmd := &cobra.Command{
+	return &cobra.Command{
 		Use: "list", Short: "List the contexts", GroupID: term.GroupClient, Args: cobra.NoArgs,
-	}
-	term.AddChoice(cmd, output, "output", "o", "output format")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		f, err := contexts.Read()
-		if err != nil {
-			return err
-		}
-		list, lines := []listedContext{}, []string{"NAME\tENDPOINTS\tUSER\tTENANT"}
-		for _, name := range f.Names() {
-			c, isCurrent := f.Contexts[name], name == f.Current
-			list = append(list,
-				listedContext{name, isCurrent, c.Endpoints, c.Cert, c.User, c.Tenant})
-			if isCurrent {
-				name += " (current)"
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			f, err := contexts.Read()
+			if err != nil {
+				return err
 			}
-			lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s", name,
-				strings.Join(c.Endpoints, ","), cmp.Or(c.User, c.Cert, "-"), cmp.Or(c.Tenant, "-")))
-		}
-		if output.Value == term.OutputJSON {
-			return term.PrintJSON(cmd.OutOrStdout(), map[string]any{"contexts": list})
-		}
-		return printColumns(cmd.OutOrStdout(), lines)
+			return printContexts(cmd, f, f.Names())
+		},
 	}
-	return cmd
+}
+
+func newContextShow() *cobra.Command {
+	return &cobra.Command{
+		Use:               "show [NAME]",
+		Short:             "List one context, by default the current one",
+		GroupID:           term.GroupClient,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeContexts,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f, err := contexts.Read()
+			if err != nil {
+				return err
+			}
+			name := cmp.Or(strings.Join(args, ""), f.Current)
+			if name == "" {
+				return term.Usagef("NAME is missing, and there is no current context")
+			}
+			if _, err := f.Get(name); err != nil {
+				return err
+			}
+			return printContexts(cmd, f, []string{name})
+		},
+	}
+}
+
+func wantsJSON(cmd *cobra.Command) bool {
+	return cmd.Flag("output").Value.String() == term.OutputJSON
+}
+
+func printContexts(cmd *cobra.Command, f *contexts.File, names []string) error {
+	list, lines := []listedContext{}, []string{"NAME\tENDPOINTS\tUSER\tTENANT"}
+	for _, name := range names {
+		c, isCurrent := f.Contexts[name], name == f.Current
+		list = append(list, listedContext{name, isCurrent, c.Endpoints, c.Cert, c.User, c.Tenant})
+		if isCurrent {
+			name += " (current)"
+		}
+		lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s", name,
+			strings.Join(c.Endpoints, ","), cmp.Or(c.User, c.Cert, "-"), cmp.Or(c.Tenant, "-")))
+	}
+	if wantsJSON(cmd) {
+		return term.PrintJSON(cmd.OutOrStdout(), map[string]any{"contexts": list})
+	}
+	return printColumns(cmd.OutOrStdout(), lines)
 }
 
 func completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {

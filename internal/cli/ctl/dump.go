@@ -49,7 +49,11 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 			if len(args) == 1 && args[0] != term.StandardInput {
 				s.file = args[0]
 			}
-			if s.file != "" && !cmd.Flags().Changed("format") {
+			isJSON := cmd.Flags().Changed("output")
+			if isJSON && (forSheet || s.output.Value != term.OutputJSON) {
+				return term.Usagef("--json excludes --spreadsheet and any other --format")
+			}
+			if s.file != "" && !isJSON && !cmd.Flags().Changed("format") {
 				var err error
 				if s.output.Value, err = dumpFormat(s.file); err != nil {
 					return err
@@ -75,7 +79,7 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 	term.AddChoice(cmd, s.output, "format", "", "format of the file")
 	cmd.Flags().BoolVar(&forSheet, "spreadsheet", false,
 		"write CSV in which a spreadsheet keeps 007 and 1.10 as text")
-	return cmd
+	return term.AcceptJSON(cmd)
 }
 
 // dumpFormat returns the format for a file, by its name.

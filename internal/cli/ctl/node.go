@@ -32,19 +32,31 @@ func newNode() *cobra.Command {
     --peer 10.0.0.4:2380 --join 10.0.0.1:2380
   miruvor node list
   miruvor node remove n4`,
-	}, newNodeList(), newNodeAdd(), newNodePromote(), newNodeDrain(), newNodeReplace(),
-		newNodeRemove(), newNodeMove(), newNodePrepare())
+	}, newNodeList(), newNodeShow(), newNodeAdd(), newNodePromote(), newNodeDrain(),
+		newNodeReplace(), newNodeRemove(), newNodeMove(), newNodePrepare())
 }
 
 func newNodeList() *cobra.Command {
+	return newNodeTable("list", "List the nodes of the cluster", 0)
+}
+
+func newNodeShow() *cobra.Command {
+	return newNodeTable("show NAME", "List one node, by its name or id", 1)
+}
+
+// newNodeTable returns a command that lists all nodes, or the one that its argument names.
+func newNodeTable(use, short string, args int) *cobra.Command {
 	c := &userCommand{}
 	return c.addTo(&cobra.Command{
-		Use:   "list",
-		Short: "List the nodes of the cluster",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use:   use,
+		Short: short,
+		RunE: func(cmd *cobra.Command, args []string) error {
 			var view overview.View // only if a node is lost: it asks all nodes
 			list := func(ctx context.Context, client *httpclient.Client) (kvjson.Nodes, error) {
 				nodes, err := client.Nodes(ctx)
+				if err == nil && len(args) == 1 {
+					nodes, err = onlyNode(nodes, args[0])
+				}
 				if slices.ContainsFunc(nodes, func(n kv.NodeStatus) bool { return n.Lost }) {
 					view, _ = client.Cluster(ctx) // the list is of use without it
 				}
@@ -55,7 +67,17 @@ func newNodeList() *cobra.Command {
 				return nodeLines(j.Nodes, &view)
 			})
 		},
-	}, 0)
+	}, args)
+}
+
+func onlyNode(nodes []kv.NodeStatus, name string) ([]kv.NodeStatus, error) {
+	nodes = slices.DeleteFunc(nodes, func(n kv.NodeStatus) bool {
+		return n.Name != name && fmt.Sprint(uint64(n.ID)) != name
+	})
+	if len(nodes) == 0 {
+		return nil, fmt.Errorf("there is no node %q; miruvor node list shows all", name)
+	}
+	return nodes, nil
 }
 
 // adviseOnNodes says what to do with each node that waits for a start or a restart.

@@ -79,7 +79,7 @@ func AddRemote(cmd *cobra.Command) *Remote {
 		if err := r.signIn.complete(cmd, getenv); err != nil {
 			return err
 		}
-		return cmp.Or(checkScope(cmd, args, r.signIn.tenant), r.check())
+		return cmp.Or(r.checkScope(cmd, args), r.check())
 	}
 	return r
 }
@@ -166,7 +166,7 @@ func (r *Remote) withCause(ctx context.Context, client *httpclient.Client, err e
 
 // etcdctlFlags has flags of etcdctl, with their names here.
 var etcdctlFlags = map[string]string{
-	"rev": "revision", "write-out": "output", "command-timeout": "timeout",
+	"rev": "revision", "command-timeout": "timeout",
 	"prev-kv": "prev", "count-only": "count", "endpoint": "endpoints",
 	"insecure-skip-tls-verify": "insecure-skip-verify",
 }

@@ -31,7 +31,8 @@ var scopes = map[string]scope{
 	"du": inTenant, "history": inTenant, "undo": inTenant, "alarm": inTenant, "bench": inTenant,
 	"backup": inTenant, "import": inTenant, "promote": inTenant, "shell": inTenant,
 	"status": inTenant, "top": inTenant, "slow": inTenant,
-	"context": inTenant, "dashboard": inTenant, "node list": inTenant, "shard list": inTenant,
+	"context": inTenant, "dashboard": inTenant, "node list": inTenant, "node show": inTenant,
+	"shard list": inTenant,
 
 	"tenant": inArgument,
 
@@ -49,7 +50,8 @@ func scopeOf(cmd *cobra.Command) (s scope, declared bool) {
 }
 
 // checkScope returns an error if a command would ignore a tenant.
-func checkScope(cmd *cobra.Command, args []string, tenant string) error {
+func (r *Remote) checkScope(cmd *cobra.Command, args []string) error {
+	tenant := r.signIn.tenant
 	s, _ := scopeOf(cmd)
 	if s == inTenant || s == inArgument && len(args) > 0 && args[0] == tenant {
 		return nil
@@ -61,6 +63,10 @@ func checkScope(cmd *cobra.Command, args []string, tenant string) error {
 	hint := ""
 	if cmd.HasParent() && cmd.Parent().Name() == "user" {
 		hint = ". miruvor tenant set NAME --for USER gives a user to a tenant"
+	}
+	if r.IsFromContext("tenant") {
+		return term.Usagef("this command does not act inside the tenant %q, which the context "+
+			"names; add --tenant %s%s", tenant, auth.DefaultTenant, hint)
 	}
 	return term.Usagef("%v by --tenant or %s%s", err, term.EnvName("tenant"), hint)
 }

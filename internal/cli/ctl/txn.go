@@ -31,7 +31,7 @@ If a compare does not hold, the else branch runs, and the exit code is 3.`,
 		RunE: t.run,
 	}
 	t.Remote = AddRemote(cmd)
-	return cmd
+	return term.AcceptJSON(cmd)
 }
 
 func (t *txnCommand) run(cmd *cobra.Command, args []string) error {

@@ -32,6 +32,7 @@ type certCommand struct {
 	dir string
 	// lifetime is the value of --days.
 	lifetime time.Duration
+	output   *term.Choice
 }
 
 func newCert() *cobra.Command {
@@ -47,13 +48,14 @@ func newCert() *cobra.Command {
 		Args:    cobra.ExactArgs(0),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	c := &certCommand{}
+	c := &certCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)}
 	term.AddPath(cmd.PersistentFlags(), &c.dir, "dir", ".", "directory of the files")
 	add := func(use, short string, days int, args cobra.PositionalArgs,
 		run func(*cobra.Command, []string) error,
 	) {
 		sub := &cobra.Command{Use: use, Short: short, Args: args}
 		sub.Flags().IntVar(&days, "days", days, "how long the certificate is valid")
+		term.AddChoice(sub, c.output, "output", "o", "output format")
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			if days < 1 {
 				return term.Usagef("--days is %d, it must be 1 at least", days)
@@ -139,6 +141,11 @@ func (c *certCommand) tell(cmd *cobra.Command, files certs.Files, err error) err
 	set, err := certs.Load(files)
 	if err != nil {
 		return err
+	}
+	if c.output.Value == term.OutputJSON {
+		return term.PrintJSON(cmd.OutOrStdout(), map[string]any{
+			"cert": files.Cert, "key": files.Key, "valid_until": set.Cert.Leaf.NotAfter,
+		})
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is valid until %s, its key is %s\n", files.Cert,
 		set.Cert.Leaf.NotAfter.Format(time.DateOnly), files.Key)

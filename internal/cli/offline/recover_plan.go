@@ -19,7 +19,7 @@ import (
 )
 
 func newRecoverReport() *cobra.Command {
-	return &cobra.Command{
+	return term.AcceptJSON(&cobra.Command{
 		Use:   "report DIR",
 		Short: "Describe the data of a stopped survivor",
 		Long: `Describe the data of a stopped survivor, for miruvor recover plan.
@@ -34,7 +34,7 @@ It changes nothing. The report has no values, and no keys but the shard boundari
 			}
 			return err
 		},
-	}
+	})
 }
 
 func newRecoverPlan() *cobra.Command {
@@ -66,7 +66,7 @@ error. Each member of the cluster must have a report, or be named with --lost.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&lost, "lost", nil, "names or ids of the nodes whose data is lost")
-	return cmd
+	return term.AcceptJSON(cmd)
 }
 
 func newRecoverApply() *cobra.Command {

@@ -45,7 +45,8 @@ func (c choiceValue) Set(word string) error {
 	return nil
 }
 
-// AddChoice adds c to the flags of cmd. With an --output that can be JSON comes --json.
+// AddChoice adds c to the flags of cmd. With an --output that can be JSON come --json, and
+// etcdctl's -w.
 func AddChoice(cmd *cobra.Command, c *Choice, name, shorthand, usage string) {
 	ChoiceVar(cmd, &c.Value, c.words, name, shorthand, usage)
 	if name != "output" || !slices.Contains(c.words, OutputJSON) {
@@ -58,7 +59,20 @@ func AddChoice(cmd *cobra.Command, c *Choice, name, shorthand, usage string) {
 		}
 		return err
 	})
+	output := cmd.Flags().Lookup(name)
+	cmd.Flags().FuncP("write-out", "w", "the same as --output", func(text string) error {
+		output.Changed = true
+		return output.Value.Set(text)
+	})
 	cmd.Flags().Lookup("json").Hidden = true // the help has --output
+	cmd.Flags().Lookup("write-out").Hidden = true
+}
+
+// AcceptJSON adds --output to a command whose result is JSON anyway, and returns the command.
+func AcceptJSON(cmd *cobra.Command) *cobra.Command {
+	AddChoice(cmd, NewChoice(OutputJSON), "output", "o", "output format")
+	cmd.Flags().Lookup("output").Hidden = true // there is nothing to choose
+	return cmd
 }
 
 // ChoiceVar adds a flag that sets *value to one of words, with shell completion.
