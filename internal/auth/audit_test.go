@@ -116,6 +116,7 @@ var unlogged = []string{
 	"State",       // everybody may know whether authentication is enabled
 	"RequireUser", // a part of calls that are logged
 	"AsNodeInTenant", "ForWatch", "HasTenants", "Home", "Shards", "TenantOf", "OmittedTenants",
+	"TenantOfKeys",
 	"ForAllKeys", "ForSnapshot", "BoundSettings", "Tenants", // by RequireOwner or Tables
 	"ShownFollow",     // a part of Tenants
 	"RequireOutsider", // scrapes of metrics

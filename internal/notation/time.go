@@ -58,7 +58,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 	text = namedOffset.ReplaceAllString(decoration.ReplaceAllString(text, ""), "$1")
 	if found := klogForm.FindStringSubmatch(text); found != nil {
 		if t, err := time.ParseInLocation("0102 15:04:05", found[1], now.Location()); err == nil {
-			return inLastYear(t, now), nil
+			return inLastYear(t, now.Add(day)), nil // the log may be of another zone
 		}
 	}
 	today, yesterday := now.Format(time.DateOnly), now.AddDate(0, 0, -1).Format(time.DateOnly)
@@ -77,7 +77,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 			return t, errors.New("its zone is not known here: write an offset, such as +02:00")
 		}
 		if t.Year() == 0 {
-			t = inLastYear(t, now.Add(day)) // the log may be of another zone
+			t = inLastYear(t, now.Add(day))
 		}
 		return t, nil
 	}

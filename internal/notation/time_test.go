@@ -23,7 +23,7 @@ func TestTime(t *testing.T) {
 		time.Hour:     {"an hour ago"},
 		5 * time.Hour: {"9:40"},
 		360 * day:     {"May 22 14:40:00"},
-		364 * day:     {"W0518 14:40:00.000000"},
+		363 * day:     {"W0519 14:40:00.000000"},
 		808 * day:     {"I0229 14:40:00.000000"},
 		day:           {"yesterday", "Yesterday 14:40", "1 day ago"},
 	} {
