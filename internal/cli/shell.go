@@ -155,7 +155,7 @@ func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code in
 	if found, _, err := root.Find(words); err == nil {
 		// The shell would keep its cluster, whichever context such a line made current.
 		changesContext := found.HasParent() && found.Parent().Name() == "context" &&
-			found.Name() != "list"
+			found.Name() != "list" && found.Name() != "show"
 		for found.HasParent() && found.Parent() != root {
 			found = found.Parent()
 		}

@@ -4,8 +4,10 @@ package expiring
 import (
 	"context"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -16,42 +18,61 @@ const ownLeaseBits = 31
 
 func ownLeaseMark(key []byte) kv.LeaseID { return kv.LeaseID(crc32.ChecksumIEEE(key) | 1) }
 
-// Put gives a put a new lease of its own, and revokes the one that it replaces. Otherwise
-// each put of the key would leave a lease behind. A lease that is not revoked still expires.
+// renewableMin is the time in seconds that a lease must have left to be used again. It must not
+// expire between the put and its renewal.
+const renewableMin = 15
+
+// Put gives a put a lease of the key's own. It renews the one that the key has if that was granted
+// for the same time: otherwise each put would leave a lease behind. It revokes none that a key has
+// had, since undos and restores need them.
 //
-// write runs the put. It returns nil and no error if a condition has prevented it.
+// write runs the put, and reports whether its conditions held.
 func Put(
-	ctx context.Context, s kv.Store, put *kv.PutRequest, ttl int64,
-	write func() (*kv.PutResponse, error),
+	ctx context.Context, s kv.Store, put *kv.PutRequest, ttl int64, write func() (bool, error),
 ) error {
-	mark := ownLeaseMark(put.Key)
-	put.Lease = mark<<ownLeaseBits | rand.N[kv.LeaseID](1<<ownLeaseBits)
+	if put.Lease = renewable(ctx, s, put.Key, ttl); put.Lease != 0 {
+		// A put that is refused must not renew it: it may be that of another's lock.
+		switch done, err := write(); {
+		case err == nil && done:
+			return renew(ctx, s, put.Lease)
+		case !errors.Is(err, kv.ErrLeaseNotFound):
+			return err
+		}
+	}
+	put.Lease = ownLeaseMark(put.Key)<<ownLeaseBits | rand.N[kv.LeaseID](1<<ownLeaseBits)
 	if _, err := s.LeaseGrant(ctx, kv.LeaseGrantRequest{ID: put.Lease, TTL: ttl}); err != nil {
 		return err
 	}
-	wantsPrev := put.PrevKV
-	put.PrevKV = true
 	done, err := write()
-	if errors.Is(err, kv.ErrPermissionDenied) && !wantsPrev { // the user may only write
-		put.PrevKV = false
-		done, err = write()
-	}
-	switch {
-	case err == nil && done == nil, errors.Is(err, kv.ErrPermissionDenied):
-		_, _ = s.LeaseRevoke(ctx, put.Lease)
-	case err == nil && done.Prev != nil:
-		if old := done.Prev.Lease; old>>ownLeaseBits == mark {
-			revokeUnused(ctx, s, old)
-		}
-		if !wantsPrev {
-			done.Prev = nil
-		}
+	if err == nil && !done || isRefusal(err) {
+		_, _ = s.LeaseRevoke(ctx, put.Lease) // or else it expires
 	}
 	return err
 }
 
-func revokeUnused(ctx context.Context, s kv.Store, id kv.LeaseID) {
-	if lease, err := s.LeaseTimeToLive(ctx, id, true); err == nil && len(lease.Keys) == 0 {
-		_, _ = s.LeaseRevoke(ctx, id)
+// renewable returns the key's own lease if a put can use it again, else 0.
+func renewable(ctx context.Context, s kv.Store, key []byte, ttl int64) kv.LeaseID {
+	found, err := s.Range(ctx, kv.RangeRequest{Range: kv.PointRange(key), KeysOnly: true})
+	if err != nil || len(found.KVs) == 0 || found.KVs[0].Lease>>ownLeaseBits != ownLeaseMark(key) {
+		return 0
 	}
+	lease, err := s.LeaseTimeToLive(ctx, found.KVs[0].Lease, false)
+	if err != nil || lease.Granted != ttl || lease.TTL < renewableMin {
+		return 0
+	}
+	return lease.ID
+}
+
+func renew(ctx context.Context, s kv.Store, id kv.LeaseID) error {
+	if _, err := s.LeaseKeepAlive(ctx, id); err != nil {
+		return fmt.Errorf("%w: the key is put, but may expire early: %v", kv.ErrUncertain, err)
+	}
+	return nil
+}
+
+// isRefusal reports whether a put has certainly not happened.
+func isRefusal(err error) bool {
+	return slices.ContainsFunc([]error{
+		kv.ErrPermissionDenied, kv.ErrInvalid, kv.ErrNoSpace, kv.ErrTooLarge, kv.ErrLeaseNotFound,
+	}, func(kind error) bool { return errors.Is(err, kind) && !errors.Is(err, kv.ErrUncertain) })
 }

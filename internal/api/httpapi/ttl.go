@@ -15,15 +15,15 @@ func (a *api) writeExpiring(
 	w http.ResponseWriter, r *http.Request, put *kv.PutRequest, c conditions, ttl int64,
 ) (resp kv.TxnResponse, _ error) {
 	var refusal error
-	err := expiring.Put(r.Context(), a.store, put, ttl, func() (_ *kv.PutResponse, err error) {
+	err := expiring.Put(r.Context(), a.store, put, ttl, func() (_ bool, err error) {
 		if resp, err = a.write(w, r, put.Key, kv.Op{Put: put}, c); err == nil {
 			w.Header()[kvjson.Lease] = []string{leaseText(put.Lease)}
-			return resp.Results[0].Put, nil
+			return true, nil
 		}
 		if _, isRefused := errors.AsType[problemError](err); isRefused {
 			refusal, err = err, nil
 		}
-		return nil, err
+		return false, err
 	})
 	return resp, cmp.Or(err, refusal)
 }

@@ -91,12 +91,9 @@ func (p *putCommand) put(
 	ctx context.Context, out io.Writer, store kv.Store, put *kv.PutRequest, ttl int64,
 ) (err error) {
 	var resp kv.TxnResponse
-	write := func() (_ *kv.PutResponse, err error) {
+	write := func() (_ bool, err error) {
 		resp, err = store.Txn(ctx, p.guard(put.Key, kv.Op{Put: put}))
-		if err != nil || !resp.Succeeded {
-			return nil, err
-		}
-		return resp.Results[0].Put, nil
+		return resp.Succeeded, err
 	}
 	if ttl > 0 {
 		err = expiring.Put(ctx, store, put, ttl, write)

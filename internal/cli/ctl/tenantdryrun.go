@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -54,7 +55,7 @@ func (c *restoreCommand) previewRestore(cmd *cobra.Command, name, file string) e
 	plan := tenantDryRun{Action: "restore", Name: name, Now: &t}
 	what := fmt.Sprintf("the tenant %s from %s: ", name, file)
 	switch {
-	case errors.Is(err, kv.ErrTenantNotFound):
+	case errors.Is(err, kv.ErrTenantNotFound) && name != auth.DefaultTenant:
 		plan.Now, what = nil, what+"it is new, so nothing would be lost"
 	case err != nil:
 		return err
@@ -62,6 +63,6 @@ func (c *restoreCommand) previewRestore(cmd *cobra.Command, name, file string) e
 		what += fmt.Sprintf("%s, its leases and its history up to revision %d would be lost",
 			keysOfTenant(&t), t.Revision)
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: a dry run does not check what the backup contains")
+	fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: a dry run checks neither the name nor the backup")
 	return c.printDryRun(cmd, plan, what)
 }
