@@ -17,6 +17,8 @@ type Readable struct {
 	// Across is the error for a write, if root has left open which tenant it means. It then reads
 	// the default one.
 	Across error
+	// Elsewhere has the prefixes of tenants, if the parts are in the default one.
+	Elsewhere kv.RangeSet
 	// Retired is the history that the caller may not read.
 	Retired placement.Retired
 }
@@ -64,6 +66,8 @@ func (k *Keeper) admitParts(ctx context.Context, keys kv.Range) (Readable, error
 		}
 		return refused
 	})
-	readable.Retired = has.retired(t)
+	if readable.Retired = has.retired(t); has != nil && t == defaultTenant {
+		readable.Elsewhere = has.view.catalog.Prefixes()
+	}
 	return readable, err
 }

@@ -20,7 +20,9 @@ type UndoRequest struct {
 	// The span is from Revision to Last, with both. Last is 0 for Revision alone, and
 	// kv.RevisionMax for the current one.
 	Revision, Last kv.Revision
-	DryRun         bool
+	// Elsewhere has the keys that are another tenant's by now. Inspector.Undo sets it.
+	Elsewhere kv.RangeSet
+	DryRun    bool
 	// DropLeases restores a key whose lease has ended, without a lease.
 	DropLeases bool
 	// Limit is how many keys of each action the report names.
@@ -29,6 +31,10 @@ type UndoRequest struct {
 
 // Range returns a range that has all keys of the request.
 func (r *UndoRequest) Range() kv.Range { return r.Match.narrow(r.Keys) }
+
+func (r *UndoRequest) covers(key []byte) bool {
+	return r.Match.fit(key) && !r.Elsewhere.Contains(key)
+}
 
 // endAt sets the span's last revision, given the current one. An open span may be empty.
 func (r *UndoRequest) endAt(current kv.Revision) error {
@@ -71,7 +77,8 @@ func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*k
 		if err := u.req.endAt(j.scope.Revision); err != nil {
 			return err
 		}
-		u.scope, u.undos = j.scope, &undoRecord{store: j.Cluster}
+		u.req.Elsewhere = j.readable.Elsewhere
+		u.scope, u.undos = j.scope, &undos{log: undoRecord{j.Cluster}}
 		u.source = &storedSpan{j, &u.req, u.undos}
 		return u.run(ctx)
 	})
@@ -102,7 +109,7 @@ type undoKey struct {
 	isDeleted bool
 	// isTakenBack means that undos have taken back all its writes after the span, and none before.
 	isTakenBack bool
-	// reverts is the first revision of an earlier span, if the undo of that has written it in this.
+	// reverts is the first revision of an earlier span, if the undo of that wrote the key last.
 	reverts kv.Revision
 	// isOvertaken means that it was written after it was listed.
 	isOvertaken bool
@@ -125,8 +132,7 @@ type undoJob struct {
 	limits   kv.Limits
 	source   undoSource
 	progress *Progress
-	// undos is nil outside a node.
-	undos *undoRecord
+	undos    *undos
 
 	pass pass
 	// reverts is the highest of the keys that are written.
@@ -155,6 +161,9 @@ func (u *undoJob) runPass(ctx context.Context, p pass) error {
 	u.progress.Done.Store(0)
 	var round []undoKey
 	err := u.source.changed(ctx, func(k undoKey) error {
+		if from := u.undos.spanOf(ctx, k.newest); from < u.req.Revision {
+			k.reverts = from
+		}
 		if round = append(round, k); len(round) < batchesMax*u.batchKeys() {
 			return nil
 		}
@@ -176,7 +185,6 @@ func (u *undoJob) undoRound(ctx context.Context, keys []undoKey) error {
 		running.Go(func() { errs[i] = u.undoBatch(ctx, batch) })
 	}
 	running.Wait()
-	u.undos.save(ctx)
 	for _, k := range keys {
 		k.key = bytes.Clone(k.key) // or it would keep its page in memory
 		if u.counts[k.action]++; k.action.Writes() {

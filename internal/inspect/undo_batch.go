@@ -56,7 +56,7 @@ func (u *undoJob) try(ctx context.Context, keys []undoKey) error {
 		return errWrittenMeanwhile
 	}
 	u.written.Raise(resp.Revision)
-	u.undos.add(resp.Revision, u.req.Revision)
+	u.undos.add(ctx, kvjson.UndoWrite{Revision: resp.Revision, Undoes: u.req.Revision})
 	return nil
 }
 

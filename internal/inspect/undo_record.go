@@ -9,20 +9,32 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// undoRecord has the revisions that undos have written lately. No history tells them from those of
-// a client that has put an earlier value back. If one is missing, an undo only skips more keys, so
-// errors are ignored. The methods are safe for concurrent use. add and save do nothing on nil.
-type undoRecord struct {
-	store kv.RecordStore
-
-	load  sync.Once
-	known map[kv.Revision]kv.Revision
-
-	mu      sync.Mutex
-	unsaved []byte // guarded by mu
+// UndoLog has the revisions that undos have written lately. No history tells them from those of a
+// client that has put an earlier value back.
+type UndoLog interface {
+	UndoWrites(context.Context) ([]kvjson.UndoWrite, error)
+	AddUndoWrites(context.Context, []kvjson.UndoWrite) error
 }
+
+// UndoLog returns that of the caller's tenant, to its owner.
+func (in *Inspector) UndoLog(ctx context.Context) (UndoLog, error) {
+	if in.Users != nil {
+		tenant, err := in.Users.RequireOwner(ctx, "use the list of undos")
+		if err == nil {
+			in, err = in.in(ctx, tenant.Shard)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return undoRecord{in.Cluster}, nil
+}
+
+// undoRecord is the UndoLog in kv.RecordUndos.
+type undoRecord struct{ store kv.RecordStore }
 
 const (
 	// undosMax is the number of revisions in the record.
@@ -32,55 +44,78 @@ const (
 	saveTimeout = 2 * time.Second
 )
 
+func (r undoRecord) UndoWrites(ctx context.Context) ([]kvjson.UndoWrite, error) {
+	record, err := r.store.Record(ctx, kv.RecordUndos, 0)
+	list := []kvjson.UndoWrite{}
+	for rest := record.Data; len(rest) >= undoBytes; rest = rest[undoBytes:] {
+		list = append(list, kvjson.UndoWrite{
+			Revision: kv.Revision(binary.BigEndian.Uint64(rest)),
+			Undoes:   kv.Revision(binary.BigEndian.Uint64(rest[undoBytes/2:])),
+		})
+	}
+	return list, err
+}
+
+func (r undoRecord) AddUndoWrites(ctx context.Context, added []kvjson.UndoWrite) error {
+	for try := 1; ; try++ {
+		record, err := r.store.Record(ctx, kv.RecordUndos, 0)
+		if err != nil {
+			return err
+		}
+		data := slices.Clone(record.Data)
+		for _, w := range added {
+			data = binary.BigEndian.AppendUint64(data, uint64(w.Revision))
+			data = binary.BigEndian.AppendUint64(data, uint64(w.Undoes))
+		}
+		data = data[max(len(data)-undosMax*undoBytes, 0):]
+		_, err = r.store.ReplaceRecord(ctx, kv.RecordUndos, record.Version, data)
+		if !errors.Is(err, kv.ErrConflict) || try == saveTries {
+			return err
+		}
+	}
+}
+
+// undos is one job's use of an UndoLog. A write that the log lacks counts as a client's, so errors
+// are ignored. The methods are safe for concurrent use.
+type undos struct {
+	log UndoLog
+
+	load  sync.Once
+	known map[kv.Revision]kv.Revision
+
+	mu       sync.Mutex
+	unsaved  []kvjson.UndoWrite // guarded by mu
+	isSaving bool               // guarded by mu
+}
+
 // spanOf returns the first revision that an earlier undo has taken back by writing rev, 0 if rev is
 // no such write.
-func (r *undoRecord) spanOf(ctx context.Context, rev kv.Revision) kv.Revision {
-	r.load.Do(func() {
-		record, _ := r.store.Record(ctx, kv.RecordUndos, 0)
-		r.known = map[kv.Revision]kv.Revision{}
-		for rest := record.Data; len(rest) >= undoBytes; rest = rest[undoBytes:] {
-			written := kv.Revision(binary.BigEndian.Uint64(rest))
-			r.known[written] = kv.Revision(binary.BigEndian.Uint64(rest[undoBytes/2:]))
+func (u *undos) spanOf(ctx context.Context, rev kv.Revision) kv.Revision {
+	u.load.Do(func() {
+		list, _ := u.log.UndoWrites(ctx)
+		u.known = map[kv.Revision]kv.Revision{}
+		for _, w := range list {
+			u.known[w.Revision] = w.Undoes
 		}
 	})
-	return r.known[rev]
+	return u.known[rev]
 }
 
-func (r *undoRecord) add(written, first kv.Revision) {
-	if r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.unsaved = binary.BigEndian.AppendUint64(r.unsaved, uint64(written))
-		r.unsaved = binary.BigEndian.AppendUint64(r.unsaved, uint64(first))
-	}
-}
-
-// save stores the revisions that were added.
-func (r *undoRecord) save(ctx context.Context) {
-	if r == nil {
+// add saves a write, or leaves that to the call that is saving. It does so even if ctx has ended:
+// the next undo must know of one that was interrupted.
+func (u *undos) add(ctx context.Context, w kvjson.UndoWrite) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.unsaved = append(u.unsaved, w); u.isSaving {
 		return
 	}
-	// The next undo must know the writes of one that was interrupted.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
-	defer cancel()
-	r.mu.Lock()
-	added := r.unsaved
-	r.unsaved = nil
-	r.mu.Unlock()
-	for try := 0; try < saveTries && len(added) > 0; try++ {
-		if err := r.append(ctx, added); !errors.Is(err, kv.ErrConflict) {
-			return
-		}
+	for u.isSaving = true; len(u.unsaved) > 0; u.mu.Lock() {
+		added := u.unsaved
+		u.unsaved = nil
+		u.mu.Unlock()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
+		_ = u.log.AddUndoWrites(ctx, added)
+		cancel()
 	}
-}
-
-func (r *undoRecord) append(ctx context.Context, added []byte) error {
-	record, err := r.store.Record(ctx, kv.RecordUndos, 0)
-	if err != nil {
-		return err
-	}
-	data := slices.Concat(record.Data, added)
-	data = data[max(len(data)-undosMax*undoBytes, 0):]
-	_, err = r.store.ReplaceRecord(ctx, kv.RecordUndos, record.Version, data)
-	return err
+	u.isSaving = false
 }

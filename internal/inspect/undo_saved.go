@@ -20,6 +20,7 @@ type SavedSpan struct {
 	DeletedLater func(
 		ctx context.Context, keys [][]byte, after kv.Revision,
 	) (map[string]kv.Revision, error)
+	Log UndoLog
 
 	store kv.Store
 	req   UndoRequest
@@ -99,7 +100,7 @@ func (s *SavedSpan) compare(old, current *kv.KeyValue) error {
 	default:
 		return nil
 	}
-	if !s.req.Match.fit(k.key) || old == nil && current.CreateRevision > s.req.Last {
+	if !s.req.covers(k.key) || old == nil && current.CreateRevision > s.req.Last {
 		return nil
 	}
 	k.key = bytes.Clone(k.key)
@@ -131,7 +132,7 @@ func (s *SavedSpan) Undo(ctx context.Context, dryRun bool, p *Progress) (*kvjson
 		s.keys[i].newest = max(s.keys[i].newest, later[string(s.keys[i].key)])
 	}
 	u := &undoJob{req: s.req, store: s.store, limits: kv.DefaultLimits, source: s, progress: p}
-	u.req.DryRun, u.scope.Revision = dryRun, s.req.Last
+	u.req.DryRun, u.scope.Revision, u.undos = dryRun, s.req.Last, &undos{log: s.Log}
 	u.limits.RequestBytesMax = kv.ValueBytesMax // the node knows its own limit
 	return u.result(u.run(ctx))
 }

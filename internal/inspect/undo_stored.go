@@ -13,7 +13,7 @@ import (
 type storedSpan struct {
 	*job
 	req   *UndoRequest
-	undos *undoRecord
+	undos *undos
 }
 
 // changed finds the keys of one revision in the shards' history. A longer span may have a key
@@ -38,11 +38,8 @@ func (s *storedSpan) changed(ctx context.Context, visit func(undoKey) error) err
 			if isVisited || v.Revision < first || v.Revision > last {
 				continue
 			}
-			if isVisited = true; !s.req.Match.fit(v.Key) {
+			if isVisited = true; !s.req.covers(v.Key) {
 				continue
-			}
-			if from := s.undos.spanOf(ctx, v.Revision); from < first {
-				k.reverts = from
 			}
 			if err := s.followUndos(ctx, &k); err != nil {
 				return err

@@ -60,6 +60,7 @@ func (a *api) routes(opts Options) []route {
 		{"/v1/du", inTenant, []method{{"GET", a.diskUsage}}},
 		{"/v1/history", inTenant, []method{{"GET", a.orAt(0, a.history)}}},
 		{"/v1/undo", inTenant, []method{{"GET", a.undo}, {"POST", a.undo}}},
+		{"/v1/undo/writes", inTenant, []method{{"GET", a.undoWrites}, {"POST", a.addUndoWrites}}},
 		{"/v1/status", inTenant, []method{{"GET", a.status}}},
 
 		{"/", anyTenant, []method{{"GET", a.index}}},

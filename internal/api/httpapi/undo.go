@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 // undo handles POST /v1/undo, and GET, which is its preview.
@@ -65,4 +66,43 @@ func (a *api) span(
 			int64(first), int64(last))
 	}
 	return first, last, nil
+}
+
+// undoWrites handles GET /v1/undo/writes.
+func (a *api) undoWrites(w http.ResponseWriter, r *http.Request) error {
+	log, err := a.undoLog(w, r)
+	if err != nil {
+		return err
+	}
+	list, err := log.UndoWrites(r.Context())
+	if err != nil {
+		return err
+	}
+	return answerLine(w, r, http.StatusOK, kvjson.UndoWrites{Writes: list})
+}
+
+// addUndoWrites handles POST /v1/undo/writes.
+func (a *api) addUndoWrites(w http.ResponseWriter, r *http.Request) error {
+	log, err := a.undoLog(w, r)
+	var j kvjson.UndoWrites
+	if err == nil {
+		err = readJSON(w, r, &j)
+	}
+	if err == nil {
+		err = log.AddUndoWrites(r.Context(), j.Writes)
+	}
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+func (a *api) undoLog(w http.ResponseWriter, r *http.Request) (inspect.UndoLog, error) {
+	if a.inspector == nil {
+		return nil, noRoute(w, r)
+	}
+	if q := parseQuery(r); q.err != nil {
+		return nil, q.err
+	}
+	return a.inspector.UndoLog(r.Context())
 }

@@ -55,8 +55,16 @@ func (u *undoCommand) findPast(cmd *cobra.Command) (archive.Revisions, error) {
 		return nil, fmt.Errorf("the backups can't be decrypted: %w", err)
 	}
 	if tenant.Name != "" {
+		cmd.SetContext(httpclient.InTenant(cmd.Context(), tenant.Name)) // for its list of undos
 		return past.OfTenant(tenant.Name, tenant.Shard), nil
 	}
+	others, _ := u.client.Tenants(ctx) // only root can name a range that has their prefixes
+	for i := range others {
+		if prefix := append([]byte(others[i].Prefix), others[i].PrefixBase64...); len(prefix) > 0 {
+			u.req.Elsewhere = append(u.req.Elsewhere, kv.PrefixRange(prefix))
+		}
+	}
+	u.req.Elsewhere = kv.JoinRanges(u.req.Elsewhere)
 	return past, nil
 }
 
@@ -81,7 +89,7 @@ func (u *undoCommand) readBackups(cmd *cobra.Command) error {
 	if u.saved, err = inspect.CompareBackup(cmd.Context(), store, u.req, u.from, file); err != nil {
 		return fmt.Errorf("the backups can't be used: %w", err)
 	}
-	u.saved.DeletedLater = (&laterDeletions{u, past}).find
+	u.saved.DeletedLater, u.saved.Log = (&laterDeletions{u, past}).find, u.client
 	return nil
 }
 

@@ -119,6 +119,14 @@ func (c *Catalog) addPrefix(t *Tenant) {
 // HasPrefixes reports whether keys can decide a request's tenant.
 func (c *Catalog) HasPrefixes() bool { return len(c.prefixes) > 0 }
 
+// Prefixes returns the keys that tenants have by their prefixes.
+func (c *Catalog) Prefixes() (keys kv.RangeSet) {
+	for _, p := range c.prefixes {
+		keys = append(keys, p.keys)
+	}
+	return keys
+}
+
 // Owners returns two of the tenants that have keys of a range, or the only one twice.
 func (c *Catalog) Owners(keys kv.Range) (first, second *Tenant) {
 	rest := c.prefixes[sort.Search(len(c.prefixes), func(i int) bool {

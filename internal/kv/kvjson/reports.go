@@ -165,3 +165,14 @@ type UndoKey struct {
 	// WrittenAt is the revision of a later write, 0 if none is known.
 	WrittenAt kv.Revision `json:"written_at,omitempty"`
 }
+
+// UndoWrites lists the revisions that undos have written lately.
+type UndoWrites struct {
+	Writes []UndoWrite `json:"writes"`
+}
+
+// UndoWrite is a revision that an undo has written. Undoes is the first one of its span.
+type UndoWrite struct {
+	Revision kv.Revision `json:"revision"`
+	Undoes   kv.Revision `json:"undoes"`
+}

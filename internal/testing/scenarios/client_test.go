@@ -80,7 +80,7 @@ func (st *cluster) replied(h *node, r *worker.Reply) {
 }
 
 func (st *cluster) wrote(o *op, resp *kv.TxnResponse) {
-	if mvcc.ReadOnly(o.Txn) || !resp.Succeeded {
+	if mvcc.ReadOnly(o.Txn) || !resp.Succeeded || len(o.Txn.Success) == 0 {
 		return
 	}
 	if resp.Revision <= o.floor {

@@ -73,7 +73,10 @@ func (*inspected) Record(_ context.Context, name kv.RecordName, _ uint64) (kv.Re
 	return kv.Record{Data: timeline.Line{{Revision: kv.RevisionMax, To: 1}}.Encode()}, nil
 }
 
-func isWrite(req *worker.Request) bool { return req.Txn != nil && !mvcc.ReadOnly(req.Txn) }
+// isWrite is false for the checks of an undo, which have no writes in the branch that is taken.
+func isWrite(req *worker.Request) bool {
+	return req.Txn != nil && !mvcc.ReadOnly(req.Txn) && len(req.Txn.Success) > 0
+}
 
 func deletesAll() worker.Request {
 	return worker.Request{Txn: &kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{}}}}}
