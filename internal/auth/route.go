@@ -24,8 +24,8 @@ var (
 )
 
 func errForeignLease(t *Tenant) error {
-	return kv.Invalid("the key belongs to the tenant %q, and needs a lease that was granted there",
-		t.Label())
+	return kv.Invalid("the key belongs to the tenant %q, and needs a lease that was granted "+
+		"there; name that tenant, such as by miruvor --tenant", t.Label())
 }
 
 func metered(t *Tenant) meter.Tenant { return meter.Tenant{Name: t.Name, Shard: t.Shard} }

@@ -149,6 +149,9 @@ func (s *session) root() *session {
 	return s
 }
 
+// Fork returns a context whose calls do not bind the request to a tenant.
+func Fork(ctx context.Context) context.Context { return fork(ctx) }
+
 // AsNodeInTenant is AsNode for the revision in a header: also before the request's first call, it
 // is in the caller's tenant. It returns false for a stranger, if there are tenants. k may be nil.
 func (k *Keeper) AsNodeInTenant(ctx context.Context) (context.Context, bool) {

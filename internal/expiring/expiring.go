@@ -22,23 +22,27 @@ func ownLeaseMark(key []byte) kv.LeaseID { return kv.LeaseID(crc32.ChecksumIEEE(
 // expire between the put and its renewal.
 const renewableMin = 15
 
-// Put gives a put a lease of the key's own. It renews the one that the key has if that was granted
-// for the same time: otherwise each put would leave a lease behind. It revokes none that a key has
-// had, since undos and restores need them.
-//
-// write runs the put, and reports whether its conditions held.
-func Put(
-	ctx context.Context, s kv.Store, put *kv.PutRequest, ttl int64, write func() (bool, error),
-) error {
+// Write runs a put, and reports whether its conditions held.
+type Write func() (bool, error)
+
+// Refresh is Put for a write without conditions. It renews the key's own lease if that was granted
+// for the same time: otherwise each refresh would leave a lease behind. A write with conditions may
+// take over a lock, whose last holder can still revoke that lease.
+func Refresh(ctx context.Context, s kv.Store, put *kv.PutRequest, ttl int64, write Write) error {
 	if put.Lease = renewable(ctx, s, put.Key, ttl); put.Lease != 0 {
-		// A put that is refused must not renew it: it may be that of another's lock.
-		switch done, err := write(); {
-		case err == nil && done:
+		switch _, err := write(); {
+		case err == nil:
 			return renew(ctx, s, put.Lease)
 		case !errors.Is(err, kv.ErrLeaseNotFound):
 			return err
 		}
 	}
+	return Put(ctx, s, put, ttl, write)
+}
+
+// Put gives a put a new lease of the key's own. The one that it replaces stays until it expires,
+// since undos and restores need it.
+func Put(ctx context.Context, s kv.Store, put *kv.PutRequest, ttl int64, write Write) error {
 	put.Lease = ownLeaseMark(put.Key)<<ownLeaseBits | rand.N[kv.LeaseID](1<<ownLeaseBits)
 	if _, err := s.LeaseGrant(ctx, kv.LeaseGrantRequest{ID: put.Lease, TTL: ttl}); err != nil {
 		return err
@@ -56,8 +60,8 @@ func renewable(ctx context.Context, s kv.Store, key []byte, ttl int64) kv.LeaseI
 	if err != nil || len(found.KVs) == 0 || found.KVs[0].Lease>>ownLeaseBits != ownLeaseMark(key) {
 		return 0
 	}
-	lease, err := s.LeaseTimeToLive(ctx, found.KVs[0].Lease, false)
-	if err != nil || lease.Granted != ttl || lease.TTL < renewableMin {
+	lease, err := s.LeaseTimeToLive(ctx, found.KVs[0].Lease, true)
+	if err != nil || lease.Granted != ttl || lease.TTL < renewableMin || len(lease.Keys) != 1 {
 		return 0
 	}
 	return lease.ID

@@ -10,16 +10,14 @@ import (
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
-func TestPut(t *testing.T) {
+func TestRefresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, store := t.Context(), kvfake.New()
-		put := func(ttl int64, holds bool) kv.LeaseID {
+		put := func(ttl int64) kv.LeaseID {
 			req := &kv.PutRequest{Key: []byte("k")}
-			if err := expiring.Put(ctx, store, req, ttl, func() (_ bool, err error) {
-				if holds {
-					_, err = store.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Put: req}}})
-				}
-				return holds, err
+			if err := expiring.Refresh(ctx, store, req, ttl, func() (_ bool, err error) {
+				_, err = store.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Put: req}}})
+				return true, err
 			}); err != nil {
 				t.Fatal(err)
 			}
@@ -30,18 +28,21 @@ func TestPut(t *testing.T) {
 				t.Errorf("%s: %d s are left, want %d (%v)", when, lease.TTL, want, err)
 			}
 		}
-		first := put(60, true)
+		first := put(60)
 		time.Sleep(20 * time.Second)
-		put(60, false)
-		wantLeft("after a refused put", first, 40)
-		if put(60, true) != first {
+		if put(60) != first {
 			t.Error("the same time to live got another lease")
 		}
 		wantLeft("after a put", first, 60)
-		second := put(30, true)
+		second := put(30)
 		wantLeft("after a put with another time", first, 60)
 		time.Sleep(20 * time.Second)
-		wantLeft("in place of a lease that is about to expire", put(30, true), 30)
+		wantLeft("in place of a lease that is about to expire", put(30), 30)
 		wantLeft("that lease", second, 10)
+		shared := &kv.PutRequest{Key: []byte("other"), Lease: put(30)}
+		_, err := store.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Put: shared}}})
+		if err != nil || put(30) == shared.Lease {
+			t.Errorf("a lease with another key is renewed (%v)", err)
+		}
 	})
 }

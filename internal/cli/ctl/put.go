@@ -95,10 +95,13 @@ func (p *putCommand) put(
 		resp, err = store.Txn(ctx, p.guard(put.Key, kv.Op{Put: put}))
 		return resp.Succeeded, err
 	}
-	if ttl > 0 {
-		err = expiring.Put(ctx, store, put, ttl, write)
-	} else {
+	switch {
+	case ttl == 0:
 		_, err = write()
+	case p.absent || p.revision != 0:
+		err = expiring.Put(ctx, store, put, ttl, write)
+	default:
+		err = expiring.Refresh(ctx, store, put, ttl, write)
 	}
 	switch {
 	case err != nil:
