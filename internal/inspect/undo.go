@@ -109,8 +109,6 @@ type undoKey struct {
 	isDeleted bool
 	// isTakenBack means that undos have taken back all its writes after the span, and none before.
 	isTakenBack bool
-	// reverts is the first revision of an earlier span, if the undo of that wrote the key last.
-	reverts kv.Revision
 	// isOvertaken means that it was written after it was listed.
 	isOvertaken bool
 	action      kvjson.UndoAction
@@ -135,7 +133,7 @@ type undoJob struct {
 	undos    *undos
 
 	pass pass
-	// reverts is the highest of the keys that are written.
+	// reverts is for kvjson.Undo.Reverts.
 	reverts kv.Revision
 	// written is the revision of the last write.
 	written kv.Highest
@@ -145,6 +143,7 @@ type undoJob struct {
 }
 
 func (u *undoJob) run(ctx context.Context) error {
+	u.reverts = u.undos.begunBefore(ctx, u.req.Revision, u.req.Last)
 	if u.req.DryRun {
 		return u.runPass(ctx, planning)
 	}
@@ -161,9 +160,6 @@ func (u *undoJob) runPass(ctx context.Context, p pass) error {
 	u.progress.Done.Store(0)
 	var round []undoKey
 	err := u.source.changed(ctx, func(k undoKey) error {
-		if from := u.undos.spanOf(ctx, k.newest); from < u.req.Revision {
-			k.reverts = from
-		}
 		if round = append(round, k); len(round) < batchesMax*u.batchKeys() {
 			return nil
 		}
@@ -187,9 +183,7 @@ func (u *undoJob) undoRound(ctx context.Context, keys []undoKey) error {
 	running.Wait()
 	for _, k := range keys {
 		k.key = bytes.Clone(k.key) // or it would keep its page in memory
-		if u.counts[k.action]++; k.action.Writes() {
-			u.reverts = max(u.reverts, k.reverts)
-		}
+		u.counts[k.action]++
 		u.named[k.action] = append(u.named[k.action], k)
 	}
 	for action, list := range u.named {

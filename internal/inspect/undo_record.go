@@ -90,7 +90,20 @@ type undos struct {
 
 // spanOf returns the first revision that an earlier undo has taken back by writing rev, 0 if rev is
 // no such write.
-func (u *undos) spanOf(ctx context.Context, rev kv.Revision) kv.Revision {
+func (u *undos) spanOf(ctx context.Context, rev kv.Revision) kv.Revision { return u.all(ctx)[rev] }
+
+// begunBefore returns the first revision of an undo that has written in a span, but undoes earlier
+// revisions; or else 0.
+func (u *undos) begunBefore(ctx context.Context, first, last kv.Revision) (found kv.Revision) {
+	for written, undoes := range u.all(ctx) {
+		if undoes < first && first <= written && written <= last {
+			found = max(found, undoes)
+		}
+	}
+	return found
+}
+
+func (u *undos) all(ctx context.Context) map[kv.Revision]kv.Revision {
 	u.load.Do(func() {
 		list, _ := u.log.UndoWrites(ctx)
 		u.known = map[kv.Revision]kv.Revision{}
@@ -98,7 +111,7 @@ func (u *undos) spanOf(ctx context.Context, rev kv.Revision) kv.Revision {
 			u.known[w.Revision] = w.Undoes
 		}
 	})
-	return u.known[rev]
+	return u.known
 }
 
 // add saves a write, or leaves that to the call that is saving. It does so even if ctx has ended:

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -126,15 +127,34 @@ func (u *undoCommand) prepare(
 	}
 	// What is written from now on is not in the plan, nor in a second attempt.
 	u.req.Last = plan.Last
-	if plan.Reverts != 0 && u.span.isGivenByTime() { // a relative time moves with each run
-		return nil, true, kv.Invalid("this would take back an undo that began at revision %d. "+
-			"To finish that, give its span; to take it back, give the span %s",
-			int64(plan.Reverts), u.revisions())
+	if err := u.checkTime(cmd, plan); err != nil {
+		return nil, true, err
 	}
 	if shows {
 		shown, err = u.confirm(cmd, plan)
 	}
 	return shown, false, err
+}
+
+// checkTime refuses a span by time that may take back an earlier undo. A relative time moves with
+// each run, past the mistake.
+func (u *undoCommand) checkTime(cmd *cobra.Command, plan *kvjson.Undo) error {
+	if plan.Reverts != 0 && u.span.isGivenByTime() {
+		return kv.Invalid("this may take back an undo that began at revision %d. To finish that, "+
+			"give its span; to go on all the same, give the span %s", int64(plan.Reverts),
+			u.revisions())
+	}
+	if u.saved == nil || !u.span.since.IsRelative() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), u.timeout)
+	defer cancel()
+	_, err := u.client.UndoWrites(ctx)
+	if err != nil {
+		err = fmt.Errorf("a second run with this time would take back the first, since the "+
+			"cluster can't record it (%w); give the span %s", err, u.revisions())
+	}
+	return err
 }
 
 // revisions returns the span as an argument.
@@ -287,7 +307,7 @@ func (u *undoCommand) describe(r *kvjson.Undo) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "undo of %s:\n", spanOf(r))
 	if r.Reverts != 0 {
-		fmt.Fprintf(&text, "  take back the undo that began at revision %d\n", int64(r.Reverts))
+		fmt.Fprintf(&text, "  (this includes an undo from revision %d on)\n", int64(r.Reverts))
 	}
 	for _, action := range kvjson.UndoActions {
 		left, heading := r.Counts[action], undoHeadings[action]
