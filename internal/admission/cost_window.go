@@ -32,9 +32,12 @@ const (
 	// A request that begins with at most unloadedCost in flight shows the base latency.
 	unloadedCost = 2 * windowMin
 	// The target is 1.25 times the base latency, and queueDelay.
-	queueDelay    = 6 * time.Millisecond
-	roundMin      = 10 * time.Millisecond
-	probeInterval = 2 * time.Second
+	queueDelay = 6 * time.Millisecond
+	roundMin   = 10 * time.Millisecond
+	// Probes are probeIntervalMin apart, or twice, four times … that, to be probeRoundTrips apart.
+	probeIntervalMin = 2 * time.Second
+	probeIntervalMax = 16 * probeIntervalMin
+	probeRoundTrips  = 100
 	// A latency counts as at most outlierTargets times its target.
 	outlierTargets = 4
 )
@@ -91,13 +94,25 @@ func (w *costWindow) isUnloaded(own length, cost [lengths]int64) bool {
 	return cost[short]+cost[long] <= unloadedCost || w.probeRounds == 1 && cost[own] <= unloadedCost
 }
 
+// probeInterval is longer for distant members, since a probe delays requests for two round trips.
+// Each interval is a multiple of the shorter ones, so that nodes still probe together.
+func (w *costWindow) probeInterval() time.Duration {
+	get, write := &w.classes[Get][short], &w.classes[Write][short]
+	roundTrip := max(min(get.base, get.probed), min(write.base, write.probed))
+	interval := probeIntervalMin
+	for interval < min(probeRoundTrips*roundTrip, probeIntervalMax) {
+		interval *= 2
+	}
+	return interval
+}
+
 // observe notes the latency of a turn that was served.
 func (w *costWindow) observe(t *Turn, now time.Time) {
 	l, took := &w.classes[t.flow.kind][t.flow.length], now.Sub(t.began)
 	if l.all.add(min(took, outlierTargets*l.target())); t.unloaded {
 		l.unloaded.add(took)
 	}
-	beginsProbe := w.probeRounds == 0 && now.Truncate(probeInterval).After(w.roundBegan)
+	beginsProbe := w.probeRounds == 0 && now.Truncate(w.probeInterval()).After(w.roundBegan)
 	if !beginsProbe && (t.began.Before(w.roundBegan) || now.Sub(w.roundBegan) < roundMin) {
 		return
 	}

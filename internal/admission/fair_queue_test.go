@@ -205,3 +205,26 @@ func TestQuietAccountsDoNotStarveBusyOne(t *testing.T) {
 		}
 	})
 }
+
+// A probe costs two round trips. With distant members, they would be a fifth of the time.
+func TestProbesAreRareAtDistance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := newTestAccounts(kv.Share{}, kv.Share{})
+		p, began := &pipeline{delay: 150 * time.Millisecond}, time.Now()
+		var all, delayed atomic.Int64
+		for range 40 {
+			p.clients.Go(func() {
+				for time.Since(began) < time.Minute {
+					sent := time.Now()
+					p.call(a, smallPut)
+					if all.Add(1); time.Since(sent) > p.delay*3/2 {
+						delayed.Add(1)
+					}
+				}
+			})
+		}
+		if p.clients.Wait(); delayed.Load() > all.Load()/50 {
+			t.Errorf("%d of %d requests were delayed", delayed.Load(), all.Load())
+		}
+	})
+}
