@@ -13,6 +13,7 @@ peer: 127.0.0.1:2380
 # A cluster of three: write the same on each, with its own name, client and peer above,
 # before the first start.
 # initial-cluster-token: production
+# found-until: 2026-05-17    # the day of the first start
 # initial-cluster:
 #   n1: 10.0.0.1:2380
 #   n2: 10.0.0.2:2380

@@ -159,6 +159,9 @@ func (f flags) cluster() {
 	f.choice(&f.c.InitialClusterState, "initial-cluster-state", "new|existing",
 		"existing: a node with a new data directory never founds a\n"+
 			"cluster. Set it on all nodes once theirs runs")
+	f.add(&f.c.FoundUntil, "found-until",
+		"2026-05-17: the last day on which to found a cluster; then\n"+
+			"the state is existing, without a change of the settings")
 	f.add(&f.c.InitialClusterToken, "initial-cluster-token",
 		"extra identifier; set it when several clusters use the same\nnode names")
 	f.add(&f.c.InitialShards, "initial-shards",

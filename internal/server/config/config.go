@@ -84,6 +84,7 @@ type Config struct {
 	Discovers           bool
 	InitialCluster      []node.Member
 	InitialClusterState string // new or existing
+	FoundUntil          string // a date after which the state is existing, or empty
 	InitialClusterToken string
 	Join                []string
 	InitialShards       int

@@ -209,7 +209,8 @@ func (c *Resolved) CheckDir() error {
 	case c.MustDiscover, datadir.HoldsEtcd(dir):
 	case err != nil && cluster.MustExist && len(cluster.Members) <= 1 && len(cluster.Join) == 0:
 		return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
-			"--initial-cluster names no other node: a new cluster would begin", dir)
+			"--initial-cluster names no other node: a new cluster would begin. That is also the "+
+			"state once --found-until has passed", dir)
 	}
 	return nil
 }
