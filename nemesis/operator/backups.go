@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // backup is a file, and what it has of each owner.
@@ -184,7 +185,7 @@ func (c *cluster) awaitTime(owners ...*owner) string {
 	for _, o := range owners {
 		c.awaitCall("the time of a write of "+o.tenant, caller{root.user, o.tenant}, c.nodes,
 			func(ctx context.Context, client *httpclient.Client) error {
-				m, err := client.RevisionAt(ctx, now())
+				m, err := client.RevisionAt(ctx, kv.Range{}, now())
 				if err == nil && m.Revision < o.revision {
 					return fmt.Errorf("%v is before %d", m, o.revision)
 				}
