@@ -97,13 +97,17 @@ func (c *Client) roundTrip(req *http.Request, to *url.URL, repeats bool) (*http.
 
 // endIfFrozen returns when the request has ended.
 func (c *Client) endIfFrozen(b *watchedBody, at int) {
+	// The request's context has its trace, which a probe must not call.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	context.AfterFunc(b.ctx, cancel)
 	for {
 		select {
-		case <-b.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-time.After(c.patience / 2):
 		}
-		if !b.hasRead.Swap(false) && c.IsFrozen(b.ctx, at) && !b.hasRead.Load() {
+		if !b.hasRead.Swap(false) && c.IsFrozen(ctx, at) && !b.hasRead.Load() {
 			b.cancel(errFrozen)
 		}
 	}
