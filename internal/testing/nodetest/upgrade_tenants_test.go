@@ -38,9 +38,12 @@ func TestUpgradeWithTenantsAndFollower(t *testing.T) {
 	for i := range 3 {
 		u.addTenant(fmt.Sprint("new", i))
 		u.restartAs(i, "")
+		u.undoDelete(i, "default")
+		u.undoDelete(i, "shop")
 	}
 	// The map has recorded the new feature level by now, which must not bar the way back.
 	u.restartAs(0, old)
+	u.undoDelete(0, "shop")
 	u.restartAs(0, "")
 
 	await(t, "the import into the catalog", func(context.Context) error {
@@ -94,6 +97,36 @@ func (u *tenantUpgrade) writeAndCompare() {
 		}
 		return nil
 	})
+}
+
+// undoDelete has a node undo the delete of a key. An upgraded node records that in every replica.
+func (u *tenantUpgrade) undoDelete(node int, tenant string) {
+	const key = "undone"
+	c := u.primary
+	putAndDelete := func() (revision kv.Revision) {
+		await(u.t, "a delete", func(ctx context.Context) error {
+			u.put(c, tenant, key)
+			resp, err := c.client.Txn(httpclient.InTenant(ctx, tenant), kv.TxnRequest{
+				Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange([]byte(key))}}},
+			})
+			revision = resp.Revision
+			return err
+		})
+		return revision
+	}
+	expect := func(want string, node int, args ...string) {
+		u.t.Helper()
+		out, err := c.run(append(args, asRoot, "--tenant", tenant,
+			"--endpoints", c.processes[node].endpoint)...)
+		if err != nil || !strings.Contains(out, want) {
+			u.t.Fatalf("%v at node %d: %v, want %q\n%s", args, node, err, want, out)
+		}
+	}
+	expect("changed 1 key", node, "undo", fmt.Sprint(int64(putAndDelete())), "--yes")
+	for i := range c.processes { // an earlier release takes no key with a time
+		expect(tenant, i, "get", key, "--at", "now")
+	}
+	putAndDelete() // the other checks count the keys
 }
 
 func (u *tenantUpgrade) put(c *cluster, tenant, key string) {
