@@ -123,6 +123,13 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 	l.put("/a/new")
 	next, _ := l.signIn("b")
 	old := &pb.RangeRequest{Key: keys.Start, RangeEnd: keys.End, Revision: 2}
+	lastWrite := kv.TxnRequest{Compares: []kv.Compare{
+		{Key: []byte("/a/secret"), Target: kv.CompareMod, Number: 4, Tombstone: true},
+	}}
+	client := must(httpclient.New(httpclient.Options{
+		Endpoints: []string{l.config.Client}, User: "b", Password: "b",
+	}))
+	defer client.Close()
 	watch := func(from int64) (r *pb.WatchResponse) {
 		stream := must(pb.NewWatchClient(l.conn).Watch(next))
 		req := &pb.WatchCreateRequest{Key: keys.Start, RangeEnd: keys.End, StartRevision: from}
@@ -146,6 +153,10 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 		if text := l.get("b", "/v1/history?prefix=/a/"); strings.Contains(text, "secret") ||
 			!strings.Contains(text, "/a/new") {
 			t.Errorf("the history in %s: %s", where, text)
+		}
+		r, err := client.Txn(t.Context(), lastWrite)
+		if r.Succeeded || err != nil && !errors.Is(err, kv.ErrCompacted) {
+			t.Errorf("a compare with the last write in %s: %v, %v", where, r, err)
 		}
 	}
 	check("default")
