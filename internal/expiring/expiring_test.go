@@ -1,6 +1,8 @@
 package expiring_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +45,33 @@ func TestRefresh(t *testing.T) {
 		_, err := store.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Put: shared}}})
 		if err != nil || put(30) == shared.Lease {
 			t.Errorf("a lease with another key is renewed (%v)", err)
+		}
+	})
+}
+
+// noRenewals is a store whose leases have no leader.
+type noRenewals struct{ kv.Store }
+
+func (noRenewals) LeaseKeepAlive(context.Context, kv.LeaseID) (kv.Lease, error) {
+	return kv.Lease{}, kv.ErrNoLeader
+}
+
+// The key is written by then, so the error must not say that nothing has happened.
+func TestFailedRenewalIsUncertain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, store := t.Context(), noRenewals{kvfake.New()}
+		put := func() error {
+			req := &kv.PutRequest{Key: []byte("k")}
+			return expiring.Refresh(ctx, store, req, 60, func() (bool, error) {
+				_, err := kv.Put(ctx, store, *req)
+				return true, err
+			})
+		}
+		if err := put(); err != nil {
+			t.Fatal(err)
+		}
+		if err := put(); !errors.Is(err, kv.ErrUncertain) || errors.Is(err, kv.ErrNoLeader) {
+			t.Errorf("the second put: %v", err)
 		}
 	})
 }
