@@ -350,7 +350,11 @@ func (n *node) receive(from kv.NodeID, m wire.Message) {
 		return
 	}
 	n.checkKnowsMessage(&m)
-	if n.monitor.takes(from, &m) || !n.serves() || n.sheds(&m) {
+	if n.monitor.takes(from, &m) || n.sheds(&m) {
+		return
+	}
+	if !n.serves() {
+		n.refuseEarly(from, m.Request)
 		return
 	}
 	if m.Response != nil && watch.Owns(m.Response.ID) {
@@ -377,6 +381,14 @@ func (n *node) receive(from kv.NodeID, m wire.Message) {
 		t = n.threads[i]
 	}
 	t.post(input{from: from, message: m})
+}
+
+// refuseEarly answers a request as a real node does that has no workers yet. req may be nil.
+func (n *node) refuseEarly(from kv.NodeID, req *wire.Request) {
+	if req != nil && n.state == joining {
+		refusal := &wire.Response{ID: req.ID, Code: wire.CodeNotLeader}
+		n.c.network.send(n, nil, from, wire.Message{Response: refusal})
+	}
 }
 
 // readGreetings handles the greetings in the order of their arrival. After a pause
