@@ -13,6 +13,9 @@ const (
 	segmentsMax = 10
 	// logWrites is a number of writes that fills many of the smallest segments.
 	logWrites = 512
+	// rewriteWrites is a number of writes that lets a rewrite end. Until then the log has both
+	// copies of the moved records.
+	rewriteWrites = 64
 )
 
 // checkLogs checks that logs drop their garbage: as one group goes on writing, the log
@@ -40,16 +43,21 @@ func (c *finalChecks) checkLog(n *node) error {
 	if writer.Hard == nil || c.cfg.Sizes.Segment > segmentSmallest {
 		return nil
 	}
-	for range logWrites {
+	for written := 1; ; written++ {
 		if err := n.log.Append([]raftlog.Record{writer}); err != nil {
 			return err
 		}
+		if written < logWrites {
+			continue
+		}
+		// It rewrites segments whose written part is more than half garbage.
+		m := n.log.Metrics()
+		if m["segments"] <= segmentsMax || 3*m["live_bytes"] >= m["disk_bytes"] {
+			return nil
+		}
+		if written == logWrites+rewriteWrites {
+			return fmt.Errorf("its log keeps %v segments, %v bytes, of which %v are of use",
+				m["segments"], m["disk_bytes"], m["live_bytes"])
+		}
 	}
-	m := n.log.Metrics()
-	// It rewrites segments whose written part is more than half garbage.
-	if m["segments"] > segmentsMax && 3*m["live_bytes"] < m["disk_bytes"] {
-		return fmt.Errorf("its log keeps %v segments, %v bytes, of which %v are of use",
-			m["segments"], m["disk_bytes"], m["live_bytes"])
-	}
-	return nil
 }
