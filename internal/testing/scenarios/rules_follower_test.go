@@ -2,11 +2,13 @@ package scenarios
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
@@ -241,5 +243,33 @@ func TestEmptyRangeNeedsOnlyOracle(t *testing.T) {
 			}
 		}
 		st.Drop = nil
+	})
+}
+
+// The clocks of a leader and a follower stand still, while the other three elect a leader and
+// write. The follower then asks its old leader for the commit index, which must ask a quorum.
+func TestFollowerOfDeposedLeaderReadsNothingOld(t *testing.T) {
+	prove(t, setting{nodes: 5, replicas: 5, mode: replica.ReadQuorum}, func(st *cluster) {
+		old := st.leader(1)
+		follower := st.others(old)[0]
+		rest := st.others(old, follower)
+		old.put("a", "old")
+		st.Wait(time.Second) // until the follower knows that it has caught up
+		for _, h := range []*node{old, follower} {
+			h.StopClock(10 * time.Second)
+			st.isolate(h, rest...)
+		}
+		st.Until("another leader", 10*time.Second, func() bool {
+			return slices.ContainsFunc(rest, func(h *node) bool { return h.Replica(1).Leading() })
+		})
+		rest[0].put("a", "new")
+		list := gets("a")
+		list.Range.End = nil
+		o := follower.ask(list)
+		st.Settle()
+		st.Heal()
+		if r := st.await(o); r.Err != nil || value(r.Range) != "new" {
+			st.Failf("the list has %q, %v", value(r.Range), r.Err)
+		}
 	})
 }
