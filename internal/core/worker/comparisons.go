@@ -30,8 +30,8 @@ type Comparisons struct {
 	// excusedAt is when each replica was first seen, or last had nothing to be compared with.
 	excusedAt  map[*replica.Replica]wire.Instant
 	surveyedAt wire.Instant
-	// mapAhead counts the last surveys in which isMapAhead, although all entries were applied.
-	mapAhead int
+	// mapAhead is for how long surveys have found isMapAhead, although all entries were applied.
+	mapAhead wire.Instant
 	state    ComparisonState
 }
 
@@ -79,8 +79,8 @@ type DemandedRound struct {
 const (
 	surveyPause   = wire.Instant(time.Second)
 	digestTimeout = 5 * timing.Commit
-	// mapAheadSurveys outlast a leader that is deposed, and does not know it.
-	mapAheadSurveys = 10
+	// mapAheadTimeout outlasts a leader that is deposed, and does not know it.
+	mapAheadTimeout = 10 * timing.Commit
 	// A replica is overdue after two intervals, overdueAfter, and a turnMax for each shard.
 	overdueAfter = 10 * time.Minute
 	turnMax      = 4 * time.Second
@@ -120,14 +120,15 @@ func (cs *Comparisons) survey(now wire.Instant) {
 			delete(cs.excusedAt, r)
 		}
 	}
+	ran := min(now-cs.surveyedAt, surveyPause)
 	cs.surveyedAt, cs.regular.stale, cs.urgent.stale = now, true, true
 	if !cs.isMapAhead() {
 		cs.mapAhead = 0
 	} else if st := rs.byShard[kv.SystemShard].Status(); st.Applied >= st.Commit {
-		cs.mapAhead++ // followers apply a map first if the leader's disk is slow
+		cs.mapAhead += ran // followers apply a map first if the leader's disk is slow
 	}
 	cs.state = ComparisonState{
-		MapAhead: cs.mapAhead >= mapAheadSurveys,
+		MapAhead: cs.mapAhead >= cs.cfg.Timing.Of(mapAheadTimeout),
 		Disputed: map[kv.ShardID][]kv.NodeID{}, Mismatches: cs.state.Mismatches,
 	}
 	limit := 2*cs.cfg.Comparing.Interval + overdueAfter +

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
@@ -281,6 +282,34 @@ func TestMapOfAnotherHistoryIsNamed(t *testing.T) {
 			st.Failf("the findings are %v", health.Merge(st.statuses()))
 		}
 	})
+}
+
+// A deposed leader gets the maps of its successor before it steps down.
+func TestMapOfTheNextLeaderIsNotNamed(t *testing.T) {
+	far := comparingEvery(time.Hour)
+	slow := timing.Settings{Election: 20 * time.Second}
+	far.timers = map[kv.NodeID]timing.Settings{1: slow, 2: slow, 3: slow}
+	for _, set := range []setting{far, comparingEvery(time.Millisecond)} {
+		prove(t, set, func(st *cluster) {
+			old, next := st.node(1), st.node(2)
+			st.beginTransfer(kv.SystemShard, next)
+			st.Drop = func(m *sim.Message) bool {
+				return m.RaftOf(kv.SystemShard) != nil && m.To == old.ID
+			}
+			st.Settle()
+			st.placeOn(next, 1, 3, 2)
+			old.Worker().UpdateMap(old.Now(), next.Map())
+			if !old.Replica(kv.SystemShard).Leading() {
+				st.Failf("%v has stepped down already", old.ID)
+			}
+			st.Until("the old leader to step down", time.Minute, func() bool {
+				if old.comparisons().MapAhead {
+					st.Failf("%v takes the map for one of another history", old.ID)
+				}
+				return !old.Replica(kv.SystemShard).Leading()
+			})
+		})
+	}
 }
 
 func (st *cluster) expectFailed(h *node, cause string) {
