@@ -323,3 +323,22 @@ func TestCompactionDuringSplit(t *testing.T) {
 		st.agree()
 	})
 }
+
+// A new shard has its parent's floor from the start: the versions below may be gone, and a
+// serializable read does not ask the oracle.
+func TestNewShardBeginsWithTheFloor(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		h := st.node(1)
+		h.put("z", "1")
+		floor := h.put("z", "2")
+		h.compact(floor)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.split("m")
+		for _, h := range st.nodes {
+			if r := h.Replica(2); r == nil || r.Compacted() != floor {
+				st.Failf("%v has no new shard with the floor %v", h.ID, floor)
+			}
+		}
+	})
+}
