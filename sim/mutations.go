@@ -1,7 +1,7 @@
 package sim
 
 // mutation is a deliberate bug: a named mutant.Patch. It is compiled into a separate
-// simulator, and ordinary seeds look for it.
+// simulator or test, which must find it.
 type mutation struct {
 	name, file, old, new string
 }
@@ -148,7 +148,8 @@ var mutations = []mutation{
 	},
 	{
 		"locks-not-loaded", "internal/core/replica/txn_locks.go",
-		"			l.add(&txnLocks{prepareRecord: *rec, prepareIndex: index})\n", "",
+		"l.add(&txnLocks{prepareRecord: *rec, prepareIndex: index})",
+		"_ = &txnLocks{prepareRecord: *rec, prepareIndex: index}",
 	},
 	{
 		"follower-asks-nobody", "internal/core/replica/reads.go",

@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -34,34 +37,41 @@ func TestMutationsApply(t *testing.T) {
 			t.Errorf("%s: %v", m.name, err)
 		}
 	}
+	for name := range hunts {
+		if _, err := mutant.Named(name); err != nil && !seen[name] {
+			t.Errorf("%s has a hunt, but is no bug", name)
+		}
+	}
 }
 
-// TestMutations looks for all deliberate bugs with ordinary seeds and configurations,
-// changed only by -set. tools/mutants calls it; it takes long.
+// TestMutations looks for all deliberate bugs, each as its hunt says. tools/mutants calls it; it
+// takes long.
 func TestMutations(t *testing.T) {
 	if *mutationsFlag == "" {
 		t.Skip("takes long; -mutations all")
 	}
 	wanted := regexp.MustCompile(strings.TrimSuffix(*mutationsFlag, "all"))
 	var table strings.Builder
-	hunt := func(name, where string, binary func(t *testing.T) string, named, set string) {
-		if !wanted.MatchString(name) {
-			return
+	add := func(name, where string, find func(t *testing.T) string) {
+		if wanted.MatchString(name) {
+			t.Run(name, func(t *testing.T) {
+				fmt.Fprintf(&table, "| `%s` | `%s` | %s |\n", name, where, find(t))
+			})
 		}
-		t.Run(name, func(t *testing.T) {
-			caught := huntWith(t, binary(t), named, set)
-			fmt.Fprintf(&table, "| `%s` | `%s` | %s |\n", name, where, caught)
-		})
 	}
 	for _, m := range allMutations() {
-		set := *setFlag
-		if slices.Contains(recoverMutations, m) {
-			set = strings.TrimSuffix("recover=true,"+set, ",")
-		}
-		hunt(m.name, path.Dir(m.file), m.build, "", set)
+		add(m.name, path.Dir(m.file), func(t *testing.T) string {
+			h := m.hunt()
+			if h.test != "" {
+				return h.byTest(t, m.build(t, h.dir))
+			}
+			return h.bySeeds(t, m.build(t, "sim"), "")
+		})
 	}
 	for _, m := range mutant.FoundBySeeds() {
-		hunt(m.String(), "mutant", mutanttest.Binary, m.String(), *setFlag)
+		add(m.String(), "mutant", func(t *testing.T) string {
+			return hunts[m.String()].bySeeds(t, mutanttest.Binary(t), m.String())
+		})
 	}
 	t.Logf("\n| bug | where | seeds, and what was seen |\n|---|---|---|\n%s", &table)
 }
@@ -77,23 +87,37 @@ func (m *mutation) patch() mutant.Patch {
 	return mutant.Patch{File: m.file, Old: m.old, New: m.new}
 }
 
-// build compiles the simulator with the bug.
-func (m *mutation) build(t *testing.T) string {
-	binary := filepath.Join(t.TempDir(), "sim.test")
-	err := mutant.Build([]mutant.Patch{m.patch()},
-		"test", "-c", "-ldflags=-s -w", "-o", binary, ".")
+// build compiles the tests of a directory of the module with the bug.
+func (m *mutation) build(t *testing.T, dir string) string {
+	binary := filepath.Join(t.TempDir(), "mutant.test")
+	// Optimizing would take longer than the seeds that find most bugs.
+	err := mutant.Build([]mutant.Patch{m.patch()}, "test", "-c", "-vet=off", "-ldflags=-s -w",
+		"-gcflags=github.com/miruvor/...=-N -l -dwarf=false", "-o", binary, "../"+dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return binary
 }
 
-// huntWith runs a campaign until its first failure, and describes that.
-func huntWith(t *testing.T, binary, named, set string) string {
+// byTest runs the test that has to fail.
+func (h hunt) byTest(t *testing.T, binary string) string {
+	test := exec.Command(binary, "-test.run=^"+h.test+"$")
+	test.Dir, test.Env = "../"+h.dir, append(os.Environ(), "LONG_TESTS=1")
+	if out, _ := test.CombinedOutput(); !bytes.Contains(out, []byte("--- FAIL: "+h.test)) {
+		t.Errorf("survived %s:\n%s", h.test, out)
+		return "survived " + h.test
+	}
+	return h.test
+}
+
+// bySeeds runs a campaign until its first failure, and describes that.
+func (h hunt) bySeeds(t *testing.T, binary, named string) string {
 	begin := time.Now()
+	set := strings.Trim(h.set+","+*setFlag, ",")
 	runs := exec.Command(binary, "-test.run=^TestCampaign$", "-test.timeout=0", "-campaign",
 		fmt.Sprint("-seeds=", *huntFlag), fmt.Sprint("-first=", *firstFlag), "-failures=1",
-		"-shrink=0", "-mutant="+named, "-set="+set, fmt.Sprint("-processes=", *processesFlag))
+		"-shrink=0", "-mutant="+named, "-set="+set, "-steer="+cmp.Or(*steerFlag, h.steer),
+		fmt.Sprint("-processes=", *processesFlag))
 	out, err := runs.CombinedOutput()
 	seeds, _, _ := strings.Cut(regexp.MustCompile(`(?m)^\d+ seeds in`).FindString(string(out)), " ")
 	if err == nil {

@@ -30,10 +30,10 @@ func TestCampaign(t *testing.T) {
 	if *campaignFlag {
 		v = &campaign{
 			first: *firstFlag, seeds: cmp.Or(*seedsFlag, 40), log: os.Stdout,
-			steering:    *steeringFlag,
+			steering:    *steeringFlag && *steerFlag == "",
 			failuresMax: *failuresFlag, shrinks: 1, shrinkRuns: *shrinkFlag,
 			shrinkTime: *shrinkTimeFlag,
-			like:       runSpec{Mutant: *mutantFlag, Edits: *setFlag},
+			like:       runSpec{Steer: *steerFlag, Mutant: *mutantFlag, Edits: *setFlag},
 		}
 	}
 	v.pool.workers, v.begin = make([]*workerProcess, *processesFlag), time.Now()
