@@ -106,9 +106,8 @@ func (u *tenantUpgrade) undoDelete(node int, tenant string) {
 	putAndDelete := func() (revision kv.Revision) {
 		await(u.t, "a delete", func(ctx context.Context) error {
 			u.put(c, tenant, key)
-			resp, err := c.client.Txn(httpclient.InTenant(ctx, tenant), kv.TxnRequest{
-				Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange([]byte(key))}}},
-			})
+			resp, err := kv.Delete(httpclient.InTenant(ctx, tenant), c.client,
+				kv.DeleteRequest{Range: kv.PointRange([]byte(key))})
 			revision = resp.Revision
 			return err
 		})
