@@ -492,6 +492,7 @@ func (c *faults) heal() {
 		c.slowUntil = c.now
 	}
 	c.cfg.Net.Drop, c.cfg.Net.Slow, c.cfg.Net.Duplicate, c.cfg.Net.Replay = 0, 0, 0, 0
+	c.cfg.Net.Ordered = true // as a connection that does not break
 	for _, id := range c.order {
 		n := c.nodes[id]
 		n.resume()
