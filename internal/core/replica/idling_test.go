@@ -170,3 +170,15 @@ func TestSweepingFollowerIsNotIdle(t *testing.T) {
 		t.Error("it refuses the heartbeat after the sweep")
 	}
 }
+
+// A follower that lacks entries must not close the revisions in them.
+func TestLaggingFollowerIsNotIdle(t *testing.T) {
+	c := idleCluster(t)
+	defer c.close()
+	follower := c.node(2).replica
+	h := c.node(1).replica.Idling().Heartbeat(follower.ID())
+	h.Index, h.Closed = h.Index+1, 1000
+	if follower.Idling().Receive(c.now, 1, &h) || follower.Closed() == h.Closed {
+		t.Errorf("it takes the heartbeat, and has closed %v", follower.Closed())
+	}
+}

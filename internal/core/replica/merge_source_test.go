@@ -36,3 +36,25 @@ func TestSourceWithOtherMembersGivesUp(t *testing.T) {
 		c.close()
 	}
 }
+
+// A change of members that was proposed before a merge began, and is applied after, has no effect.
+func TestChangeBehindMerge(t *testing.T) {
+	c := newCluster(t, 3, DefaultBounds(), ReadLease)
+	defer c.close()
+	leader := c.node(1)
+	leader.input(func(r *Replica, _ *Output) { r.Campaign() })
+	c.wait(time.Second)
+	leader.input(func(r *Replica, _ *Output) {
+		desc := &r.state.desc
+		r.mergeTarget.propose(c.now, mergeRecord{
+			step: mergeBegin, number: 5, with: 2, epoch: desc.MemberEpoch,
+		})
+		r.members.proposeChange(change(raftpb.ConfChangeRemoveNode, 3), desc.Without(3))
+	})
+	c.settle()
+	for _, n := range c.nodes {
+		if desc := &n.replica.state.desc; !desc.IsFixed() || len(desc.Replicas) != 3 {
+			t.Errorf("%v has the replicas %+v and the merge %+v", n.id, desc.Replicas, desc.Merge)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/sim"
 )
 
 // eachMessage calls scene with 0, 1, 2, … until that reports that there were fewer
@@ -133,4 +134,27 @@ func TestPutsRaceRevocation(t *testing.T) {
 		})
 		st.agree()
 	}, mutant.EndUnclosed)
+}
+
+// No shard hears of a revocation before the system shard has committed it: the next leader would
+// know nothing of it, and keep a lease alive that has lost keys.
+func TestRevocationIsLoggedFirst(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.node(3)
+		since := st.grant(7, 60)
+		h.write(attaches(7, "z"))
+		st.Hold = func(m *sim.Message) bool {
+			if q := m.Request; q != nil && q.Lease != nil && q.Lease.Op == wire.LeaseClose {
+				st.Failf("%v closes the lease", m.From)
+			}
+			return m.RaftOf(kv.SystemShard) != nil && len(m.Raft.Msg.GetEntries()) > 0
+		}
+		o := h.ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: 7}))
+		st.Wait(300 * time.Millisecond)
+		st.Hold = nil
+		st.must(st.await(o).Err)
+		st.Wait(time.Second)
+		st.noLeases(since)
+		st.agree()
+	})
 }

@@ -339,3 +339,35 @@ func TestMergeIsCalledOffTooLate(t *testing.T) {
 		st.agree()
 	})
 }
+
+// A merge stays open until all replicas have the keys. What they reported of an earlier merge
+// does not count.
+func TestSecondMergeAwaitsItsOwnReports(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m", "t"}}, func(st *cluster) {
+		h, last := st.node(1), st.node(3)
+		hasMerged := func(shards int) bool {
+			for _, h := range st.nodes {
+				if h.Runs() {
+					h.Flush()
+				}
+			}
+			return len(h.Map().Shards) == shards && len(h.Map().OpenMerges()) == 0
+		}
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Until("two shards", 30*time.Second, func() bool { return hasMerged(2) })
+		st.Wait(2 * time.Second)
+		st.merge("t")
+		st.Until("the keys to be given", 10*time.Second, func() bool {
+			return st.leader(3).Replica(3).Descriptor().HasGiven()
+		})
+		last.Crash()
+		for range 10 {
+			if st.Wait(time.Second); hasMerged(1) {
+				st.Failf("the merge is closed without %v", last.ID)
+			}
+		}
+		last.Start()
+		st.Until("one shard", 30*time.Second, func() bool { return hasMerged(1) })
+	})
+}

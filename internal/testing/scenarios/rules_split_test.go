@@ -342,3 +342,34 @@ func TestNewShardBeginsWithTheFloor(t *testing.T) {
 		}
 	})
 }
+
+// The leader starts the new shard, and is cut off before its followers learn of the commit. Its
+// successor applies the same entry as a leader, but must not lead the new shard in the same term.
+func TestNewShardHasOneFirstLeader(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		l, divide := st.leader(1), uint64(0)
+		st.Drop = func(m *sim.Message) bool {
+			if m.From != l.ID || m.Raft == nil || m.Raft.Shard == kv.SystemShard {
+				return false
+			}
+			entries := m.Raft.Msg.GetEntries()
+			if i := slices.IndexFunc(entries, isDivide); i >= 0 {
+				divide = entries[i].GetIndex()
+			}
+			return m.Raft.Shard == 2 || divide != 0 && m.Raft.Msg.GetCommit() >= divide
+		}
+		next, err := l.Map().PlanSplit([]byte("m"))
+		st.must(err)
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		st.Until("the split", 5*time.Second, func() bool { return l.Replica(2) != nil })
+		st.isolate(l)
+		st.Until("another leader of the new shard", 20*time.Second, func() bool {
+			return st.leaderOf(2) != nil && st.leaderOf(2) != l
+		})
+		if h := st.leader(2); h.Replica(2).Term() == 1 {
+			st.Failf("%v and %v have both led in term 1", l.ID, h.ID)
+		}
+		st.agree()
+	})
+}
