@@ -8,6 +8,8 @@ type hunt struct {
 	set, steer string
 	// dir and test name a test that must fail, for a bug that seeds can't find.
 	dir, test string
+	// hasProfile stands for the configuration that Hunt gives a named bug.
+	hasProfile bool
 }
 
 const (
@@ -26,6 +28,11 @@ var hunts = map[string]hunt{
 	"forgotten-is-aborted":       {steer: "commit-asked-late"},
 	"untold-forgotten":           {steer: "untold-for-long"},
 	"compare-overtaken":          {steer: "write-overtaken"},
+
+	"promise-nothing":      {hasProfile: true},
+	"renew-after-transfer": {hasProfile: true},
+	"renew-unlogged":       {hasProfile: true},
+	"tell-applied":         {hasProfile: true},
 
 	"key-list-of-one-part":  {set: "shards=1,part=3,leaseholders=6"},
 	"write-within-key-list": {set: "shards=1,part=3,leaseholders=6"},

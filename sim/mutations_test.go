@@ -70,7 +70,12 @@ func TestMutations(t *testing.T) {
 	}
 	for _, m := range mutant.FoundBySeeds() {
 		add(m.String(), "mutant", func(t *testing.T) string {
-			return hunts[m.String()].bySeeds(t, mutanttest.Binary(t), m.String())
+			h := hunts[m.String()]
+			if h.hasProfile {
+				mutanttest.Run(t, "^TestMutants$/^"+m.String()+"$")
+				return "TestMutants"
+			}
+			return h.bySeeds(t, mutanttest.Binary(t), m.String())
 		})
 	}
 	t.Logf("\n| bug | where | seeds, and what was seen |\n|---|---|---|\n%s", &table)
