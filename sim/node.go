@@ -326,6 +326,7 @@ func (n *node) note(what string, a, b uint64) { n.c.trace.note(what, uint64(n.id
 // greet sends greetings to the peers now and then.
 func (n *node) greet() {
 	n.sendGreetings(n.member.Greetings())
+	n.askFounders()
 	every := time.Second
 	if n.member.Role() == wire.RoleUndecided {
 		every = 100 * time.Millisecond

@@ -92,6 +92,22 @@ func (n *node) storedMap() *placement.Map {
 	return &m
 }
 
+// askFounders stands for package lifecycle, in which a node without a leader takes a newer map from
+// the founders. It comes late, so that it does not hide what the workers fail to find. They can't
+// ask a node without shards if their map has no list of nodes.
+func (n *node) askFounders() {
+	c := n.c
+	if !c.healed || c.now < c.root.history.Healed+Time(c.cfg.stretch(20*time.Second)) ||
+		!n.serves() || n.system.Leader != 0 || len(n.shards.Map().Nodes) > 0 {
+		return
+	}
+	for _, id := range c.cfg.founders() {
+		if peer := c.nodes[id]; peer.serves() && n.shards.Offer(peer.shards.Map()) {
+			n.follow(peer.shards.Map())
+		}
+	}
+}
+
 // storeMaps is storeMap on all nodes.
 func (c *mapChanges) storeMaps() {
 	for _, id := range c.order {

@@ -238,6 +238,31 @@ func TestRemovedWhileDown(t *testing.T) {
 	}
 }
 
+// A founder returns with the first map, and none of the nodes in it runs. It finds the shards by
+// asking the other founders.
+func TestFounderFindsMovedShards(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 3, Cluster{Shards: 1, Replicas: 1}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	c.put(0, "k", "v")
+	c.stop(2)
+	if _, err := c.nodes[1].DrainNode(t.Context(), 1, true); err != nil {
+		t.Fatal(err)
+	}
+	c.await("n1 to have no shards", func() error {
+		if left := c.status(0).Shards; len(left) > 0 {
+			return fmt.Errorf("it has %+v", left)
+		}
+		return nil
+	})
+	c.stop(0)
+	c.start(2)
+	c.awaitReady(2)
+	if got := c.get(2, "k"); got != "v" {
+		t.Errorf("n3 reads %q", got)
+	}
+}
+
 // TestDrain: a drained node loses its shards and stays a member, and gets some again after
 // that.
 func TestDrain(t *testing.T) {
