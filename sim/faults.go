@@ -205,18 +205,20 @@ func (c *faults) wholeBut(removed *replica.Replica) bool {
 		return false // replicas may need those of the merged shard, which is in no map any more
 	}
 	for _, s := range c.allShards() {
+		lacksVoter := func(r *replica.Replica) bool {
+			d := r.Descriptor()
+			return d.Voters() != len(s.Nodes) || slices.ContainsFunc(d.Replicas, c.isMissing)
+		}
 		leader := c.leader(s.ID)
-		if leader == nil || leader.Descriptor().Voters() != len(s.Nodes) {
+		if leader == nil || lacksVoter(leader) {
 			return false
 		}
 		if (c.cfg.Faults.Join > 0 || s.ID.IsTenant()) && len(s.Nodes) < c.mapChanges.leastNodes() {
 			return false
 		}
-		for _, rep := range leader.Descriptor().Replicas {
-			n := c.nodes[rep.Node]
-			if !n.serves() || rep.Incarnation != n.member.Identity().ReplicaIncarnation() {
-				return false
-			}
+		// A split may have made a shard that the map lacks yet.
+		if s.Split != nil && slices.ContainsFunc(c.replicas(s.Split.Child), lacksVoter) {
+			return false
 		}
 		// A node that was away has the replica of a new shard only once it has caught
 		// up with the split.

@@ -20,6 +20,12 @@ func (c *faults) wipeSomebody() {
 	}
 }
 
+// isMissing reports whether a replica's node is down, or has another directory.
+func (c *faults) isMissing(rep placement.Replica) bool {
+	n := c.nodes[rep.Node]
+	return !n.serves() || rep.Incarnation != n.member.Identity().ReplicaIncarnation()
+}
+
 // wipe deletes a node's directory in a cluster that is whole, unless that forbids it otherwise.
 func (c *faults) wipe(n *node) (wiped bool) {
 	if c.cfg.Shape.Replicas < 3 || c.returning() || !n.mayEnd() || n.boot == 0 {
