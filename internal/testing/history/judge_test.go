@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // recorded returns a small correct history: two puts, a read, a swap that fails, and a
@@ -287,5 +289,19 @@ func TestGapInContiguousRevisions(t *testing.T) {
 	h.witnesses[0].told[1].Events[0].Mod++
 	if got := fmt.Sprint(h.Judge().Problems); !strings.Contains(got, "revision 4 follows 2") {
 		t.Errorf("the gap is not among %s", got)
+	}
+}
+
+// An outage holds up many calls, and each read was asked after the write that follows it.
+func TestPorcupineAmidLongCalls(t *testing.T) {
+	const writes, end = 100, time.Second
+	var calls []placed
+	for i := range writes {
+		at := time.Duration(i)
+		calls = append(calls, placed{call: &Call{}, index: i, wrote: true, begin: at, end: end},
+			placed{call: &Call{}, index: i, begin: writes + at, end: end + writes - at})
+	}
+	if got := orderable(calls, -1); got != porcupine.Ok {
+		t.Error(got)
 	}
 }

@@ -96,7 +96,11 @@ func strictest(all []placed) []placed {
 // in the one before if a call wrote that entry.
 func orderable(calls []placed, first int) porcupine.CheckResult {
 	var ops []porcupine.Operation
+	reads := map[int]int{}
 	for _, p := range calls {
+		if !p.wrote {
+			reads[p.index]++
+		}
 		ops = append(ops, porcupine.Operation{
 			ClientId: p.call.Client + 2, Input: p, Output: p, Call: int64(p.begin),
 			Return: int64(p.end),
@@ -106,14 +110,17 @@ func orderable(calls []placed, first int) porcupine.CheckResult {
 	if slices.ContainsFunc(calls, func(p placed) bool { return p.wrote && p.index == first }) {
 		start--
 	}
+	// A write must wait for all reads of the state before it. Otherwise porcupine notices a read
+	// that it has left out only when that ends, and tries all subsets of long reads.
+	type position struct{ index, unread int }
 	model := porcupine.Model{
-		Init: func() any { return start },
+		Init: func() any { return position{start, reads[start]} },
 		Step: func(state, input, _ any) (bool, any) {
-			p := input.(placed)
+			at, p := state.(position), input.(placed)
 			if p.wrote {
-				return state == p.index-1, p.index
+				return at == position{p.index - 1, 0}, position{p.index, reads[p.index]}
 			}
-			return state == p.index, p.index
+			return at.index == p.index, position{p.index, at.unread - 1}
 		},
 	}
 	return porcupine.CheckOperationsTimeout(model, ops, pieceTime)
