@@ -52,8 +52,10 @@ type clientServer struct {
 	api     *etcdapi.API
 	grpc    *grpcserver.Server
 	gateway *gateway.Gateway
-	http    *http.Server
-	last    lastRequests
+	// certificates is nil without TLS.
+	certificates *certs.Source
+	http         *http.Server
+	last         lastRequests
 	// probes is the port of --metrics, nil if there is none.
 	probes  *probePort
 	servers sync.WaitGroup
@@ -125,7 +127,7 @@ func newClientServer(
 	s.gateway, err = gateway.New(gateway.Options{
 		Server: s.grpc, Store: behind, Maintainer: behind, APIOrigins: c.Sites.APIOrigins,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
-		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
+		HasName: s.nameChecker(c), Origins: c.Sites.Origins,
 		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway, Ledger: ledger,
 	})
 	if err == nil {

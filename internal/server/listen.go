@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/net/portmux"
@@ -108,4 +110,22 @@ func hostnames(c *config.Resolved) []string {
 		names = append(names, name)
 	}
 	return names
+}
+
+// nameChecker returns the function that reports whether a host name in lower case is the node's: it
+// is in the settings or in the certificate of the client port.
+func (s *clientServer) nameChecker(c *config.Resolved) func(string) bool {
+	names := append(hostnames(c), c.Sites.Hosts...)
+	for _, peer := range netaddr.Split(c.Node.AdvertisePeer) {
+		names = append(names, (&url.URL{Host: peer.Addr}).Hostname())
+	}
+	for _, origin := range c.Sites.APIOrigins {
+		_, address, _ := strings.Cut(origin, "://")
+		names = append(names, (&url.URL{Host: address}).Hostname())
+	}
+	return func(name string) bool {
+		return slices.ContainsFunc(names, func(own string) bool {
+			return strings.EqualFold(strings.TrimSuffix(own, "."), name)
+		}) || s.certificates != nil && s.certificates.Latest().Cert.Leaf.VerifyHostname(name) == nil
+	}
 }

@@ -44,7 +44,7 @@ func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Regist
 	}
 	registry.MustRegister(source)
 	c.Node.Certificates.Add(source)
-	refused.source = source
+	refused.source, s.certificates = source, source
 	s.mux.TLS = portTLS(&c.ClientTLS, source)
 	s.servers.Go(func() { source.Watch(s.ctx) })
 	return nil

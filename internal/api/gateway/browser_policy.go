@@ -26,21 +26,14 @@ import (
 //  1. Cross-site requests are recognized by Sec-Fetch-Site or Origin, which pages can't
 //     forge. They may not write, open a websocket or embed stored data. Following a link
 //     is allowed, since the linking page can't see the response.
-//  2. With DNS rebinding, a loaded page points its own name here and becomes same-site.
-//     So over loopback, browsers must use one of this machine's names.
-//  3. Other clients send none of these headers and are not checked.
+//  2. With DNS rebinding, a loaded page points its own name here and becomes same-site. So
+//     without TLS, browsers must use a name that no stranger can own. That holds on every
+//     address: a port may be forwarded to it, and a browser may be in any network.
+//  3. Programs may use any name. isBrowser tells them from browsers.
 type browserPolicy struct {
 	protection http.CrossOriginProtection
-	// names are the machine's host names, in lower case.
-	names []string
-}
-
-func newBrowserPolicy(names []string) *browserPolicy {
-	p := &browserPolicy{}
-	for _, name := range names {
-		p.names = append(p.names, strings.ToLower(name))
-	}
-	return p
+	// hasName reports whether a name in lower case is the node's. It may be nil.
+	hasName func(string) bool
 }
 
 // refusal returns the reason for rejecting r, or "".
@@ -49,18 +42,30 @@ func (p *browserPolicy) refusal(r *http.Request) string {
 	if origin == "null" {
 		origin = "no site, as a file is" // or a frame in a sandbox
 	}
-	switch {
-	case p.isCrossSite(r):
+	if p.isCrossSite(r) {
 		return fmt.Sprintf("the page is of %s, and only pages of %s://%s itself may do this. "+
 			"Send the request from a program, or serve the page and the node from one address, "+
 			"by a reverse proxy that passes on the Host header",
 			origin, certs.Scheme(r.Context()), r.Host)
-	case p.isRebound(r):
-		return fmt.Sprintf("the page calls this node %q, which is no name of its machine. If it "+
-			"should be one, add it to the hosts file there, or set --advertise-client to it",
-			hostOf(r.Host))
+	}
+	if !isBrowser(r) || isSecureContext(r.Header) {
+		return ""
+	}
+	for _, host := range []string{r.Host, forwardedHost(r.Header)} {
+		if !p.isOwn(r.Context(), hostOf(host)) {
+			return fmt.Sprintf("the page calls this node %q, which is no name of its machine, so "+
+				"it may be another site's. Open the node by its IP address, or run miruvor "+
+				"dashboard. If the name is yours, start the node with --cors-origins http://%s",
+				hostOf(host), host)
+		}
 	}
 	return ""
+}
+
+// forwardedHost returns the host by which a proxy says that it was called, or "".
+func forwardedHost(header http.Header) string {
+	first, _, _ := strings.Cut(header.Get("X-Forwarded-Host"), ",")
+	return strings.TrimSpace(first)
 }
 
 func (p *browserPolicy) isCrossSite(r *http.Request) bool {
@@ -74,8 +79,7 @@ func (p *browserPolicy) isCrossSite(r *http.Request) bool {
 	}
 	if p.protection.Check(&asked) != nil {
 		// Pages of other sites can't add this header, proxies do.
-		forwarded, _, _ := strings.Cut(header.Get("X-Forwarded-Host"), ",")
-		asked.Host = strings.TrimSpace(forwarded)
+		asked.Host = forwardedHost(header)
 		if asked.Host == "" || p.protection.Check(&asked) != nil {
 			return true
 		}
@@ -94,27 +98,24 @@ func isEmbedded(header http.Header) bool {
 	return mode != "" && mode != "navigate"
 }
 
-// isRebound reports whether a browser came over loopback by a name that is not the
-// machine's. Browsers leave out Sec-Fetch-Site where neither TLS nor localhost is in the
-// address; with it, or an origin of https, a proxy with TLS passed the request on.
-func (p *browserPolicy) isRebound(r *http.Request) bool {
-	header := r.Header
-	origin := header.Get("Origin")
-	byTLS := strings.HasPrefix(origin, "https://") ||
-		(origin == "" && header["Sec-Fetch-Site"] != nil)
-	return !byTLS && isBrowser(header) && isLoopback(r) && !p.isOwn(r.Context(), hostOf(r.Host))
+// isSecureContext reports whether the request has headers that a page at a name without TLS can't
+// send. Browsers add Sec-Fetch-* only for https and localhost, and let no script set them or
+// Origin. Node.js's fetch always sends Sec-Fetch-Mode.
+func isSecureContext(header http.Header) bool {
+	return header["Sec-Fetch-Site"] != nil || header["Sec-Fetch-Mode"] != nil ||
+		strings.HasPrefix(header.Get("Origin"), "https://")
 }
 
-// isBrowser reports whether a browser sent this. A page can change the first two of
-// these headers, but not take them away.
-func isBrowser(header http.Header) bool {
-	return strings.HasPrefix(header.Get("User-Agent"), "Mozilla/") ||
-		header["Accept-Language"] != nil || header["Origin"] != nil
-}
-
-func isLoopback(r *http.Request) bool {
-	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return ok && local.IP.IsLoopback()
+// isBrowser reports whether a browser may have sent a request. A script can change User-Agent and
+// Accept-Language, but can't remove the latter, nor the Origin of a write. It can change no header
+// of a websocket, where programs send an Origin too.
+func isBrowser(r *http.Request) bool {
+	agent := r.Header.Get("User-Agent")
+	// PowerShell and uptime monitors call themselves Mozilla too.
+	isProgram := !strings.HasPrefix(agent, "Mozilla/") ||
+		strings.Contains(agent, "PowerShell/") || strings.Contains(agent, "compatible;")
+	return !isProgram || r.Header["Accept-Language"] != nil ||
+		r.Header["Origin"] != nil && !websocket.IsWebSocketUpgrade(r)
 }
 
 // hostOf is a Host header without its port.
@@ -124,19 +125,19 @@ func hostOf(host string) string {
 }
 
 // privateSuffixes are domain suffixes that an attacker can't register, because they are not
-// in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375).
+// in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375), and that of Kubernetes' services.
 var privateSuffixes = []string{
 	".localhost", ".local", ".internal", ".home.arpa", ".lan", ".home", ".corp", ".intranet",
-	".private",
+	".private", ".svc",
 }
 
-// isOwn reports whether a name may belong to this machine.
+// isOwn reports whether a name is empty, or can't be that of a stranger's site.
 func (p *browserPolicy) isOwn(ctx context.Context, name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil || !strings.Contains(name, ".") {
 		return true
 	}
 	isEnd := func(end string) bool { return strings.HasSuffix(name, end) }
-	return slices.ContainsFunc(privateSuffixes, isEnd) || slices.Contains(p.names, name) ||
+	return slices.ContainsFunc(privateSuffixes, isEnd) || p.hasName != nil && p.hasName(name) ||
 		isInHostsFile(ctx, name)
 }
 

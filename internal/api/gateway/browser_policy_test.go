@@ -1,8 +1,11 @@
 package gateway_test
 
 import (
+	"context"
 	"encoding/json"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -85,6 +88,16 @@ func TestPagesOfOtherSites(t *testing.T) {
 			"Accept-Language: en\nUser-Agent: curl/8\nHost: evil.example.",
 		},
 		{"a rebound name, websocket", "GET", "/v3/watch", evil + upgrade + "Host: evil.example"},
+		{"a rebound name, metrics", "GET", "/metrics", firefox + "Host: evil.example"},
+		{
+			"a rebound name, as Node.js", "GET", "/v1/kv",
+			"Accept-Language: *\nUser-Agent: node\nHost: evil.example",
+		},
+		{
+			"a rebound name, as a proxy", "GET", "/v1/kv",
+			firefox + "Host: evil.example\nX-Forwarded-Host: localhost\nX-Forwarded-Proto: https",
+		},
+		{"a rebound name, by a proxy", "GET", "/v1/kv", firefox + "X-Forwarded-Host: evil.example"},
 	} {
 		resp, p := s.send(t, request)
 		if resp.StatusCode != http.StatusForbidden || p.Code != "cross_site" ||
@@ -104,6 +117,14 @@ func TestOwnPagesAndPrograms(t *testing.T) {
 	for _, request := range []sent{
 		{"curl", "POST", "/v3/lease/leases", "User-Agent: curl/8.14.1"},
 		{"curl by any name", "POST", "/v3/lease/leases", "Host: kv.example.com"},
+		{
+			"Node.js by any name", "GET", "/v1/kv",
+			"Host: kv.example.com\nAccept-Language: *\nSec-Fetch-Mode: cors\nUser-Agent: node",
+		},
+		{"PowerShell by any name", "GET", "/v1/kv", "Host: kv.example.com\n" +
+			"User-Agent: Mozilla/5.0 (Windows NT; Windows NT 10.0; en-US) WindowsPowerShell/5.1"},
+		{"a monitor by any name", "GET", "/version", "Host: kv.example.com\n" +
+			"User-Agent: Mozilla/5.0 (compatible; Monitor/2.0)"},
 		{"its own page", "POST", "/v3/lease/leases", firefox +
 			"Origin: http://localhost:2379\nSec-Fetch-Site: same-origin"},
 		{
@@ -122,7 +143,7 @@ func TestOwnPagesAndPrograms(t *testing.T) {
 		{"a proxy that changes the host", "POST", "/v3/lease/leases", firefox +
 			"Origin: https://kv.example.com\nSec-Fetch-Site: same-origin"},
 		{"a proxy that says so", "POST", "/v3/lease/leases", firefox +
-			"Origin: http://kv.example.com\nX-Forwarded-Host: kv.example.com"},
+			"Origin: http://kv.internal\nX-Forwarded-Host: kv.internal"},
 		{"a link", "GET", "/v1/kv", firefox +
 			"Sec-Fetch-Site: cross-site\nSec-Fetch-Mode: navigate\nSec-Fetch-Dest: document"},
 	} {
@@ -133,6 +154,24 @@ func TestOwnPagesAndPrograms(t *testing.T) {
 		if resp.Header.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: a browser may take it for a script", request.name)
 		}
+		if resp.Header.Get("Cache-Control") != "no-store" {
+			t.Errorf("%s: a cache may keep it", request.name)
+		}
+	}
+}
+
+// TestReboundNameOnAnyAddress: a published port of a container is not on the node's loopback.
+func TestReboundNameOnAnyAddress(t *testing.T) {
+	_, g := newGateway(t)
+	local := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 2379}
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, local)
+	req := httptest.NewRequestWithContext(ctx, "GET", "http://evil.example:2379/v1/kv", nil)
+	req.Header.Set("Accept-Language", "en")
+	got := httptest.NewRecorder()
+	g.ServeHTTP(got, req)
+	const remedy = "--cors-origins http://evil.example:2379"
+	if got.Code != http.StatusForbidden || !strings.Contains(got.Body.String(), remedy) {
+		t.Errorf("%d: %s", got.Code, got.Body)
 	}
 }
 

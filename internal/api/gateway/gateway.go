@@ -59,9 +59,9 @@ type Options struct {
 	Opened <-chan struct{}
 	// RequestTimeout limits a health check; 0 means 5 s.
 	RequestTimeout time.Duration
-	// Hostnames are names that local browsers may use for this machine, in addition to
-	// those in its hosts file.
-	Hostnames []string
+	// HasName, if not nil, reports whether a host name in lower case is the node's. Browsers may
+	// use those, and the names in the hosts file.
+	HasName func(string) bool
 	// Origins are other sites whose pages may call etcd's API; those of APIOrigins may also call
 	// /v1.
 	Origins, APIOrigins []string
@@ -107,7 +107,7 @@ func New(opts Options) (*Gateway, error) {
 		return nil, errors.Join(err, link.close())
 	}
 	return &Gateway{
-		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
+		next: opts.Next, browserPolicy: &browserPolicy{hasName: opts.HasName}, services: services,
 		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
 		claimConn: opts.ClaimConn, noServices: opts.NoServices, memory: memory{opts.Ledger},
 		apiOrigins: opts.APIOrigins,
@@ -124,6 +124,7 @@ func (g *Gateway) Close() error {
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header()["X-Content-Type-Options"] = noSniff
+	w.Header()["Cache-Control"] = noStore
 	if g.allowOrigin(w, r) {
 		if r.Method == http.MethodOptions {
 			return
@@ -151,8 +152,9 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.next.ServeHTTP(w, r)
 }
 
-// noSniff stops browsers from treating a response as a script. It is read-only.
-var noSniff = []string{"nosniff"}
+// noSniff stops browsers from treating a response as a script, and noStore stops caches from
+// keeping it. Both are read-only.
+var noSniff, noStore = []string{"nosniff"}, []string{"no-store"}
 
 const servicesPath = "/v3/"
 

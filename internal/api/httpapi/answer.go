@@ -13,7 +13,7 @@ import (
 var (
 	bytesType = []string{kvjson.BytesType}
 	noSniff   = []string{"nosniff"}
-	noCache   = []string{"no-cache"}
+	noStore   = []string{"no-store"}
 )
 
 // answer writes a whole response.

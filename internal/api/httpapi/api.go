@@ -17,6 +17,8 @@
 //     highest revision that this API has served.
 //  4. Memory is bounded: requests in flight by limiters, bodies by Limits, JSON responses
 //     and NDJSON streams by a page, and a watch by a revision. Each also has a timeout.
+//  5. No cache may store a response. It depends on the caller, whom a client certificate names
+//     without any header, and tenants have the same revisions and ETags.
 //
 // docs/reference/http-api.md describes the API for users, openapi.json for programs.
 package httpapi
@@ -162,6 +164,7 @@ func New(store kv.Store, opts Options) http.Handler {
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	begin := time.Now()
 	rec := &recorder{ResponseWriter: w}
+	w.Header()["Cache-Control"] = noStore
 	r = withCredentials(r, a.users)
 	route, handle := a.router.find(r)
 	r.Pattern = route

@@ -31,7 +31,6 @@ func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	setRevision(w.Header(), max(a.lastSeen(r), m.RevisionMax))
-	w.Header()["Cache-Control"] = noCache
 	return answerLine(w, r, http.StatusOK, m)
 }
 

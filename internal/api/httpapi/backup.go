@@ -74,7 +74,6 @@ func (d *download) Write(p []byte) (int, error) {
 	if header := d.w.Header(); !d.begun {
 		d.begun = true
 		header.Set("Content-Type", "application/octet-stream")
-		header.Set("Cache-Control", "no-store")
 		header.Set("Trailer", kvjson.ErrorTrailer)
 	}
 	d.extendDeadline()

@@ -59,7 +59,6 @@ func (a *api) runJob(
 		return err
 	}
 	if a.recordRevision(w, r, report.CurrentRevision()); !streamed {
-		w.Header()["Cache-Control"] = noCache
 		return answerLine(w, r, http.StatusOK, report)
 	}
 	out.sendLine(kvjson.JobLine{Result: report})

@@ -74,7 +74,6 @@ func sendKey(
 	}
 	header := w.Header()
 	describeKey(header, pair)
-	header["Cache-Control"] = noCache
 	if conditions.noneMatch.matches(pair) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil

@@ -69,7 +69,6 @@ func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	a.recordRevision(w, r, lease.Revision)
-	w.Header()["Cache-Control"] = noCache
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, withKeys))
 }
 

@@ -107,7 +107,6 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 		cursor = encodeCursor(&next)
 	}
 	body := kvjson.AppendPage(nil, &req, &resp, next.Revision, cursor)
-	w.Header()["Cache-Control"] = noCache
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil
 }

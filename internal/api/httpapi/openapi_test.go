@@ -83,6 +83,9 @@ func (doc *description) check(
 	t *testing.T, method, pattern string, resp *http.Response, body []byte,
 ) {
 	t.Helper()
+	if got := resp.Header.Get("Cache-Control"); got != "no-store" {
+		t.Errorf("%s %s: a cache may keep the answer: Cache-Control is %q", method, pattern, got)
+	}
 	item := doc.Paths.Value(pattern)
 	if item == nil || item.GetOperation(method) == nil {
 		return // refused, or a HEAD without a description
@@ -128,7 +131,7 @@ func (doc *description) unseen() []string {
 // standard are headers that need no description.
 var standard = []string{
 	"Content-Length", "Content-Type", "Date", "X-Content-Type-Options", "Retry-After",
-	"Content-Disposition", "Vary", "Accept-Encoding", "Www-Authenticate",
+	"Content-Disposition", "Vary", "Accept-Encoding", "Www-Authenticate", "Cache-Control",
 }
 
 func checkHeaders(t *testing.T, where string, described *openapi3.Response, got http.Header) {

@@ -315,7 +315,7 @@ func describe(resp *http.Response, body []byte, hidden []string) string {
 	var out strings.Builder
 	fmt.Fprintln(&out, resp.Status)
 	for _, name := range slices.Sorted(maps.Keys(resp.Header)) {
-		if !slices.Contains(hidden, name) {
+		if !slices.Contains(hidden, name) && name != "Cache-Control" { // description.check has it
 			fmt.Fprintf(&out, "%s: %s\n", name, strings.Join(resp.Header[name], ", "))
 		}
 	}

@@ -51,7 +51,6 @@ func beginNDJSON(w http.ResponseWriter) {
 	header := w.Header()
 	header["Content-Type"] = []string{kvjson.NDJSONType}
 	header["X-Content-Type-Options"] = noSniff
-	header["Cache-Control"] = noCache
 	w.WriteHeader(http.StatusOK)
 }
 

@@ -73,7 +73,6 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 	}
 	setRevision(w.Header(), a.lastSeen(r))
 	w.Header().Set("Location", tenantRoute+t.Name)
-	w.Header().Set("Cache-Control", "no-store")
 	return answerLine(w, r, http.StatusCreated, created)
 }
 

@@ -148,7 +148,6 @@ func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
 		return userProblem(err)
 	}
 	setRevision(w.Header(), a.lastSeen(r))
-	w.Header().Set("Cache-Control", "no-store")
 	return answerLine(w, r, http.StatusOK, kvjson.Token{Token: token})
 }
 
@@ -161,7 +160,6 @@ func (a *userAPI) exportUsers(w http.ResponseWriter, r *http.Request) error {
 				"miruvor backup of the nodes' version, or GET /v1/backup. For the users alone, "+
 				"send the header %s: %s", kvjson.TenantHeader, auth.DefaultTenant)
 		}
-		w.Header().Set("Cache-Control", "no-store")
 		return t.Portable(), nil
 	})
 }

@@ -231,7 +231,6 @@ func beginStream(w http.ResponseWriter, ndjson bool) {
 		header["Content-Type"] = []string{kvjson.NDJSONType}
 	}
 	header["X-Content-Type-Options"] = noSniff
-	header["Cache-Control"] = noCache
 	// Some proxies buffer responses unless told not to.
 	header["X-Accel-Buffering"] = []string{"no"}
 	w.WriteHeader(http.StatusOK)
