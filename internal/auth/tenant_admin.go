@@ -63,8 +63,12 @@ func (k *Keeper) UpdateTenant(ctx context.Context, name string, u TenantUpdate) 
 	}
 	users := JoinTenant(name, u.Users)
 	t, err := v.tables.Tenant(name)
+	var after Tables
 	if err == nil {
-		_, err = users(v.tables)
+		after, err = users(v.tables)
+	}
+	if err == nil {
+		err = k.checkJoins(ctx, v, &after)
 	}
 	if err = cmp.Or(err, cmp.Or(u.Share, &t.Share).Check()); err == nil && u.Prepare != nil {
 		err = u.Prepare(ctx, t.Shard)

@@ -106,7 +106,7 @@ func (k *Keeper) create(
 	ctx context.Context, v *view, n *NewTenant, a *auditEntry,
 ) (t Tenant, err error) {
 	t = n.entry(0)
-	if err = n.check(v); err == nil && !n.Adopt && n.Finish == nil {
+	if err = k.checkNew(ctx, v, n); err == nil && !n.Adopt && n.Finish == nil {
 		err = k.discardEmpty(ctx, tenancy.Detached(k.shardMap(), n.Name))
 	}
 	switch settings := t.Settings(n.QuotaBytes); {
@@ -148,14 +148,19 @@ func (t *Tables) checkRoom() error {
 	return nil
 }
 
-// check refuses a tenant before it costs a shard.
-func (n *NewTenant) check(v *view) error {
+// checkNew refuses a tenant before it costs a shard.
+func (k *Keeper) checkNew(ctx context.Context, v *view, n *NewTenant) error {
 	after, err := All(list(n.entry(0)), n.addUsers(0))(v.tables)
 	if err != nil {
 		return err
 	}
 	if err := after.checkRoom(); err != nil {
 		return err
+	}
+	if !n.Adopt && n.Finish == nil { // otherwise the tenant will have keys when its users join
+		if err := k.checkJoins(ctx, v, &after); err != nil {
+			return err
+		}
 	}
 	isInside := func(u User) bool {
 		keys, ok := v.rights[u.Name].span()
@@ -225,7 +230,7 @@ func list(tenant Tenant) Change {
 func (k *Keeper) createListed(ctx context.Context, n *NewTenant, a *auditEntry) (Tenant, error) {
 	v, err := k.forTenantChange(ctx)
 	if err == nil {
-		err = n.check(v)
+		err = k.checkNew(ctx, v, n)
 	}
 	if err != nil {
 		return Tenant{}, err

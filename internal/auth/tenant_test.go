@@ -160,7 +160,6 @@ func TestRequestsStayOnTheirShard(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
 		all := auth.NewPermission(kv.Range{}, auth.ReadWrite)
 		h.change(auth.GrantPermission("reader", all))
-		h.is(h.put("alice", "a"), nil)
 		list, stream := h.by("alice"), watchA(h.t, h.there, h.by("alice"))
 		defer stream.Close()
 		_, err := h.there.Range(list, kv.RangeRequest{})
@@ -168,6 +167,7 @@ func TestRequestsStayOnTheirShard(t *testing.T) {
 
 		began := time.Now()
 		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"alice"}}), nil)
+		h.is(h.put("root", "a"), nil)
 		if took := time.Since(began); took > 50*time.Millisecond || h.count("alice", "") != 0 {
 			h.t.Fatalf("after %v alice has %d keys", took, h.count("alice", ""))
 		}
@@ -183,6 +183,25 @@ func TestRequestsStayOnTheirShard(t *testing.T) {
 		_, err = inside.Next(h.t.Context())
 		h.is(err, kv.ErrPermissionDenied)
 		h.is(h.put("alice", "a"), kv.ErrPermissionDenied)
+	})
+}
+
+func TestJoiningUserKeepsItsKeys(t *testing.T) {
+	inHosting(t, func(h *hostCluster) {
+		h.change(auth.GrantPermission("reader", auth.NewPermission(kv.Range{}, auth.ReadWrite)))
+		h.is(h.put("alice", "a"), nil)
+		alice := []string{"alice"}
+		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: alice}), auth.ErrNotAllowed)
+		h.expectTenants(0)
+
+		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
+		h.is(h.put("t", "other"), nil)
+		update := auth.TenantUpdate{Users: alice}
+		h.is(h.here.UpdateTenant(h.by("root"), "t", update), auth.ErrNotAllowed)
+		h.is(h.here.Change(h.by("root"), auth.JoinTenant("t", alice)), auth.ErrNotAllowed)
+
+		h.is(h.put("t", "a"), nil)
+		h.is(h.here.UpdateTenant(h.by("root"), "t", update), nil)
 	})
 }
 

@@ -95,7 +95,8 @@ func newTenantCreate() *cobra.Command {
 		Use:   "create NAME",
 		Short: "Create a tenant, and print its credentials",
 		Long: `Create a tenant, and a user of the same name with a random password. With --for, an
-existing user gets the tenant instead, and no longer reaches its earlier keys.`,
+existing user gets the tenant instead. That is refused if the user has keys, which
+--prefix takes along.`,
 		Example: `  miruvor tenant create shop --quota 4GiB
   miruvor tenant create kube1 --no-password    # for a certificate with CN=kube1
   miruvor tenant create blog --for ann
