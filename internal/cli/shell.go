@@ -19,6 +19,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/cli/ctl"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 const shellText = `Run client commands one after the other, without "miruvor" before them:
@@ -113,7 +114,7 @@ func readLine(ctx context.Context, file *os.File, terminal *xterm.Terminal) (str
 
 // runLines runs the lines of a file until one fails.
 func (s *shell) runLines(cmd *cobra.Command) error {
-	lines := bufio.NewScanner(cmd.InOrStdin())
+	lines := bufio.NewScanner(notation.TextReader(cmd.InOrStdin()))
 	lines.Buffer(nil, term.ValueBytesMax)
 	for n := 1; lines.Scan(); n++ {
 		code, ends := s.runLine(cmd.Context(), lines.Text(), strings.NewReader(""))

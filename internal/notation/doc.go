@@ -1,5 +1,5 @@
 // Package notation parses human input: numbers, sizes, durations, addresses, names, and
-// text in common editor encodings.
+// the text files that people keep.
 //
 // It defines the syntax once for flags, variables, files and requests. Callers validate
 // the values. Two rules hold throughout:

@@ -2,31 +2,39 @@ package notation
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
 	"fmt"
+	"io"
+	"os"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 )
 
-// Byte order marks.
-var (
-	bomUTF8  = []byte{0xef, 0xbb, 0xbf}
-	bomUTF16 = map[string]binary.ByteOrder{
-		"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian,
+// Decoder converts text to UTF-8. A byte order mark names its encoding, and is removed. Text
+// without one is in the encoding unmarked; encoding.Nop leaves its bytes as they are.
+func Decoder(unmarked encoding.Encoding) *encoding.Decoder {
+	return &encoding.Decoder{Transformer: unicode.BOMOverride(unmarked.NewDecoder())}
+}
+
+// TextReader reads text through Decoder.
+func TextReader(r io.Reader) io.Reader { return Decoder(encoding.Nop).Reader(r) }
+
+// ReadText reads a file through Decoder.
+func ReadText(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
 	}
-)
+	return Decoder(encoding.Nop).Bytes(data)
+}
 
-// Text converts UTF-8 or UTF-16 to UTF-8 without a byte order mark. The result may alias
-// data. An error names the line of the invalid byte.
+// Text converts data by Decoder, and refuses a result that is not UTF-8. The error names the line.
 func Text(data []byte) ([]byte, error) {
-	if order := orderUTF16(data); order != nil {
-		return fromUTF16(data, order)
-	}
-	text := bytes.TrimPrefix(data, bomUTF8)
-	if utf8.Valid(text) {
-		return text, nil
+	text, err := Decoder(encoding.Nop).Bytes(data)
+	if err != nil || utf8.Valid(text) {
+		return text, err
 	}
 	for at := 0; ; {
 		r, size := utf8.DecodeRune(text[at:])
@@ -36,40 +44,6 @@ func Text(data []byte) ([]byte, error) {
 		}
 		at += size
 	}
-}
-
-// orderUTF16 returns data's byte order, or nil if it is not UTF-16. Without a byte order
-// mark it relies on the first character being ASCII, as it is in all our formats.
-func orderUTF16(data []byte) binary.ByteOrder {
-	if len(data) < 2 {
-		return nil
-	}
-	switch order := bomUTF16[string(data[:2])]; {
-	case order != nil:
-		return order
-	case data[0] != 0 && data[1] == 0:
-		return binary.LittleEndian
-	case data[0] == 0 && data[1] != 0:
-		return binary.BigEndian
-	}
-	return nil
-}
-
-func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(data)%2 != 0 {
-		return nil, errors.New("it is UTF-16, but ends in the middle of a character")
-	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	text := []byte(string(utf16.Decode(units)))
-	text = bytes.TrimPrefix(text, bomUTF8)
-	if at := bytes.IndexRune(text, utf8.RuneError); at >= 0 {
-		return nil, fmt.Errorf("line %d: a character is not UTF-16; save the text as UTF-8",
-			Line(text, at))
-	}
-	return text, nil
 }
 
 // Line returns the 1-based line number of an offset in text.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 const (
@@ -203,7 +204,7 @@ func readProfile(getenv func(string) string) map[string]string {
 		cmp.Or(getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config")),
 		cmp.Or(getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")),
 	} {
-		data, err := os.ReadFile(file)
+		data, err := notation.ReadText(file)
 		if err != nil {
 			continue // it need not exist; without keys the store says so
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // bucket is an archive in a bucket of an S3 store, below a prefix.
@@ -73,7 +73,7 @@ func rootsWith(bundle string) (roots *x509.CertPool, err error) {
 	if bundle == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(bundle)
+	text, err := notation.ReadText(bundle)
 	if err != nil {
 		return nil, err
 	}

@@ -2,11 +2,12 @@ package archive
 
 import (
 	"errors"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // keys provides the access keys from AWS's variables, or else from its files. They are
@@ -49,7 +50,7 @@ func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Va
 // variable returns the content of the file that NAME_FILE names, or else the variable NAME. A
 // file can change while the process runs. It may be missing: most secrets have no session token.
 func (k *keys) variable(name string) string {
-	if text, err := os.ReadFile(k.getenv(name + "_FILE")); err == nil {
+	if text, err := notation.ReadText(k.getenv(name + "_FILE")); err == nil {
 		return strings.TrimSpace(string(text))
 	}
 	return strings.TrimSpace(k.getenv(name)) // it may come from a file too

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"filippo.io/age"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 var (
@@ -80,8 +80,7 @@ func readKeys(path string) (string, error) {
 		return "", err
 	}
 	defer file.Close()
-	decoded := transform.NewReader(file, unicode.BOMOverride(transform.Nop))
-	data, err := io.ReadAll(io.LimitReader(decoded, keyFileBytesMax+1))
+	data, err := io.ReadAll(io.LimitReader(notation.TextReader(file), keyFileBytesMax+1))
 	if len(data) > keyFileBytesMax {
 		return "", fmt.Errorf("%s is too large for a file of keys", path)
 	}

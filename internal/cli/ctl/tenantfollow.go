@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // followFlags name the source of a tenant.
@@ -50,7 +51,7 @@ func (f *followFlags) source() (s *kvjson.Source, err error) {
 	read := func(path string) string {
 		var text []byte
 		if path != "" && err == nil {
-			text, err = os.ReadFile(path)
+			text, err = notation.ReadText(path)
 		}
 		return string(text)
 	}

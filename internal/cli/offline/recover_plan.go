@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 func newRecoverReport() *cobra.Command {
@@ -117,7 +118,7 @@ func readRecoveryFile[T any](
 		defer func() { _ = f.Close() }()
 		in = f
 	}
-	data, err := io.ReadAll(io.LimitReader(in, recoveryFileBytesMax))
+	data, err := io.ReadAll(io.LimitReader(notation.TextReader(in), recoveryFileBytesMax))
 	if err != nil {
 		return nil, err
 	}

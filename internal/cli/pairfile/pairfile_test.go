@@ -197,7 +197,8 @@ func TestEncodings(t *testing.T) {
 	}
 	for _, e := range []example{
 		{title: "UTF-16 with a mark", text: little},
-		{title: "UTF-16 without", text: big},
+		{title: "UTF-16 without", text: big, refused: "say which encoding"},
+		{title: "UTF-16 by name", text: big, options: Options{Encoding: "UTF-16BE"}},
 		{title: "Windows", text: western, options: Options{Encoding: "Windows-1252"}},
 		{title: "an alias", text: western, options: Options{Encoding: "latin1"}},
 		{title: "UTF-8 by name", text: text, options: Options{Encoding: "UTF-8"}},

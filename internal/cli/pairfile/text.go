@@ -12,7 +12,8 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // foreign has the first bytes of files that are not text.
@@ -35,17 +36,15 @@ func decode(r io.Reader, name string) (*bufio.Reader, error) {
 			return nil, errors.New(what)
 		}
 	}
-	from, err := encodingOf(head, name)
-	switch {
-	case err != nil:
-		return nil, err
-	case from != nil:
-		in = bufio.NewReaderSize(transform.NewReader(in, from.NewDecoder()), sampleBytes)
-	case bytes.HasPrefix(head, []byte(markUTF8)):
-		if _, err := in.Discard(len(markUTF8)); err != nil {
-			return nil, err
-		}
+	if name == "" && bytes.IndexByte(head[:min(len(head), 2)], 0) >= 0 {
+		return nil, choice("encoding", "this begins with a zero byte, as UTF-16 without a byte "+
+			"order mark does: say which encoding the file has")
 	}
+	unmarked, err := encodingOf(name)
+	if err != nil {
+		return nil, err
+	}
+	in = bufio.NewReaderSize(notation.Decoder(unmarked).Reader(in), sampleBytes)
 	head, err = in.Peek(sampleBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -59,26 +58,17 @@ func decode(r io.Reader, name string) (*bufio.Reader, error) {
 // markUTF8 is the byte order mark that Windows puts before UTF-8.
 const markUTF8 = "\ufeff"
 
-// encodingOf returns the encoding with that name or, without one, the encoding that the
-// first bytes indicate. It returns nil for UTF-8: invalid bytes are kept, so that an
-// error can name their line.
-func encodingOf(head []byte, name string) (encoding.Encoding, error) {
-	if name == "" {
-		switch {
-		case len(head) < 2:
-		case head[0] == 0xff && head[1] == 0xfe, head[0] != 0 && head[1] == 0:
-			return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), nil
-		case head[0] == 0xfe && head[1] == 0xff, head[0] == 0 && head[1] != 0:
-			return unicode.UTF16(unicode.BigEndian, unicode.UseBOM), nil
-		}
-		return nil, nil
-	}
+// encodingOf returns the encoding with a name, by default UTF-8. That keeps invalid bytes, so that
+// an error can name their line.
+func encodingOf(name string) (encoding.Encoding, error) {
 	wanted := plainName(name)
 	switch wanted {
-	case "utf8":
-		return nil, nil
-	case "utf16":
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), nil
+	case "", "utf8":
+		return encoding.Nop, nil
+	case "utf16", "utf16le":
+		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), nil
+	case "utf16be":
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), nil
 	case "ansi", "cp1252":
 		wanted = "windows1252" // what Windows in western Europe and America means by it
 	case "latin1":
@@ -89,8 +79,8 @@ func encodingOf(head []byte, name string) (encoding.Encoding, error) {
 			return m, nil
 		}
 	}
-	return nil, fmt.Errorf("the encoding %q is not known: UTF-8, UTF-16, windows-1252, "+
-		"iso-8859-1 and others of the kind are", name)
+	return nil, fmt.Errorf("the encoding %q is not known: UTF-8, UTF-16LE, UTF-16BE, "+
+		"windows-1252, iso-8859-1 and others of the kind are", name)
 }
 
 // plainName returns only the letters and digits of a name.

@@ -7,9 +7,12 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // ReadPassword asks for a password without showing it, or reads a line of standard
@@ -17,12 +20,15 @@ import (
 func ReadPassword(cmd *cobra.Command, whose string, again bool) (string, error) {
 	file, ok := cmd.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
-		line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+		line, err := bufio.NewReader(notation.TextReader(cmd.InOrStdin())).ReadString('\n')
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("password: %w", err)
 		}
 		if line = strings.TrimRight(line, "\r\n"); line == "" {
 			return "", Usagef("there is no password: write it to standard input, on a line")
+		}
+		if !utf8.ValidString(line) || strings.ContainsRune(line, 0) {
+			return "", Usagef("the password is not text in UTF-8: save its file as UTF-8")
 		}
 		return line, nil
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // Decode strictly decodes one JSON value into a struct pointer. It returns kv.ErrInvalid
-// for anything that decoding would silently drop or change. It accepts a byte order mark
-// and UTF-16.
+// for anything that decoding would silently drop or change. It accepts a byte order mark,
+// also that of UTF-16.
 func Decode(body []byte, into any) error {
 	body, err := notation.Text(body)
 	if err != nil {

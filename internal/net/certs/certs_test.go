@@ -337,6 +337,25 @@ func TestRenew(t *testing.T) {
 	}
 }
 
+// TestRenewKeepsTheFile: the file comes from Windows, has a chain, and is reached by a link.
+func TestRenewKeepsTheFile(t *testing.T) {
+	p := newPKI(t)
+	files := p.make("n1", time.Minute, "n1.test")
+	leaf, err := os.ReadFile(files.Cert)
+	chain, errChain := os.ReadFile(p.ca.Cert)
+	signer, errSigner := LoadSigner(p.ca)
+	p.check(errors.Join(err, errChain, errSigner))
+	rest, link := "# The chain.\n"+string(chain), files.Cert+".link"
+	p.check(os.WriteFile(files.Cert, []byte("\ufeff"+string(leaf)+rest), 0))
+	p.check(os.Symlink(files.Cert, link))
+	p.check(Renew(Files{Cert: link, Key: files.Key}, signer, time.Hour))
+	text, err := os.ReadFile(files.Cert)
+	p.check(err)
+	if !strings.HasSuffix(string(text), rest) || strings.Contains(string(text), string(leaf)) {
+		t.Errorf("%s", text)
+	}
+}
+
 // TestSelfSigned: the certificate is reused until it lacks a name.
 func TestSelfSigned(t *testing.T) {
 	dir := t.TempDir()

@@ -68,7 +68,7 @@ func Renew(files Files, signer *Set, lifetime time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(files.Cert, cert)
+	return replaceLeaf(files.Cert, cert)
 }
 
 // template returns the certificate that r describes, without a key.

@@ -9,8 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Files are paths of PEM files.
@@ -51,7 +52,7 @@ func Load(files Files) (*Set, error) {
 			continue
 		}
 		var err error
-		if contents[i], err = os.ReadFile(file.path); err != nil {
+		if contents[i], err = notation.ReadText(file.path); err != nil {
 			return nil, fmt.Errorf("%s %s can't be read: %w", file.what, file.path, cause(err))
 		}
 	}

@@ -5,8 +5,9 @@ import (
 	"cmp"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"sync/atomic"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // RevocationList is a file of revoked certificates, in DER or PEM form. As in etcd, it is read for
@@ -50,7 +51,7 @@ func (l *RevocationList) Check(chain []*x509.Certificate) error {
 }
 
 func (l *RevocationList) read() (*revocations, error) {
-	content, err := os.ReadFile(l.path)
+	content, err := notation.ReadText(l.path)
 	if err != nil {
 		return nil, err
 	}

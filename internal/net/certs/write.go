@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Certificates may be read by everybody, keys by their owner.
@@ -32,27 +35,29 @@ func createFile(path string, data []byte, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
+	_, err = f.Write(data)
 	// The umask of the process may have removed permissions.
-	return errors.Join(writeAll(f, data, mode), f.Close())
+	return errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 }
 
-// replaceFile replaces a certificate atomically: readers get the old or the new one.
-func replaceFile(path string, data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+var certificateBlock = regexp.MustCompile(
+	`(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\r?\n?`)
+
+// replaceLeaf replaces the first certificate of a file in place. The rest stays: a chain, a key
+// or comments.
+func replaceLeaf(path string, cert []byte) error {
+	text, err := notation.ReadText(path)
 	if err != nil {
 		return err
 	}
-	err = errors.Join(writeAll(f, data, certMode), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
+	leaf := certificateBlock.FindIndex(text)
+	if leaf == nil {
+		return fmt.Errorf("%s has no certificate in PEM form", path)
 	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+		return err
 	}
-	return nil
-}
-
-func writeAll(f *os.File, data []byte, mode fs.FileMode) error {
-	_, err := f.Write(data)
-	return errors.Join(err, f.Chmod(mode), f.Sync())
+	return errors.Join(notation.Rewrite(f, slices.Replace(text, leaf[0], leaf[1], cert...)),
+		f.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 func (r *resolver) authPolicy() auth.Policy {
@@ -38,8 +39,12 @@ func (c *Config) jwt() (*auth.JWT, error) {
 		}
 		algorithm = auth.JWTAlgorithms[i]
 	}
-	private, err := readKey("jwt-private-key", c.JWTPrivateKey)
-	public, err2 := readKey("jwt-public-key", c.JWTPublicKey)
+	read := notation.ReadText
+	if strings.HasPrefix(algorithm, "HS") {
+		read = os.ReadFile // a shared secret is bytes, not text
+	}
+	private, err := readKey(read, "jwt-private-key", c.JWTPrivateKey)
+	public, err2 := readKey(read, "jwt-public-key", c.JWTPublicKey)
 	if err := errors.Join(err, err2); err != nil {
 		return nil, err
 	}
@@ -50,11 +55,11 @@ func (c *Config) jwt() (*auth.JWT, error) {
 	return tokens, nil
 }
 
-func readKey(flag, path string) ([]byte, error) {
+func readKey(read func(path string) ([]byte, error), flag, path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := read(path)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("--%s: %w", flag, err)

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // configFile collects what a configuration file says.
@@ -23,7 +24,7 @@ type configFile struct {
 // ReadFile reads a configuration file with etcd's own parser, so that it means the same: yes is
 // true, and the last of two equal keys wins. As in etcd, unknown keys are no error.
 func ReadFile(path string) (values Values, unknown []string, err error) {
-	data, err := os.ReadFile(path)
+	data, err := notation.ReadText(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--config-file: %w", err)
 	}

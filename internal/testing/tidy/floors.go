@@ -76,7 +76,7 @@ var floors = map[string]int{
 	"internal/hosting":           4,  // the jobs that change tenants
 	"internal/auth":              5,  // users and roles, and what they may do
 	"internal/backup":            6,  // the file of a backup
-	"internal/backup/encryption": 0,  // backups in age's format
+	"internal/backup/encryption": 1,  // backups in age's format
 	"internal/backup/archive":    7,  // where backups are kept, and when they are made
 	"internal/api/dashboard":     0,  // a page for browsers
 	"internal/backup/etcddir":    8,  // the data directory of etcd
@@ -101,7 +101,7 @@ var floors = map[string]int{
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
 	"internal/testing/processes": 0,  // processes of tests
 	"internal/net/portmux":       0,  // protocols that share a port
-	"internal/net/certs":         0,  // certificates, and TLS by them
+	"internal/net/certs":         1,  // certificates, and TLS by them
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
 	"internal/follow":            8,  // following another cluster, and promotion
