@@ -40,7 +40,7 @@ more than two columns is stored as a JSON object. JSON is one object after the o
 scan -o json and dump write them, an array of these, or one object that maps keys to
 values. What consul kv export and etcdctl get -w json write is decoded, and a .properties
 file is read as Java reads it. Values stay as they are typed: 007 is 007, and $HOME is not
-expanded.`,
+expanded. A file that says more of a key, such as its lease or flags, is refused.`,
 		Example: `  miruvor load settings.env --prefix app/
   miruvor load stock.csv --key-column id --value-column price --dry-run
   miruvor load users.jsonl --key-column email --prefix users/
@@ -56,7 +56,7 @@ expanded.`,
 	flags.StringVar(&o.Format, "format", "",
 		"csv, json, env (key=value) or properties, else by\nname or content")
 	flags.StringVar(&o.Encoding, "encoding", "",
-		"such as windows-1252, if the file is neither UTF-8\nnor UTF-16")
+		"such as windows-1252, if the file is not UTF-8 and\nhas no byte order mark")
 	flags.StringVar(&o.Key, "key-column", "", "column or field with the key, by name or number")
 	flags.StringVar(&o.Value, "value-column", "", "column or field with the value")
 	flags.StringVar(&o.Separator, "separator", "", "what separates the columns of CSV")
@@ -65,7 +65,9 @@ expanded.`,
 	flags.StringVar(&o.Dotenv, "dotenv", "",
 		"whether quotes and comments of key=value are those of\na .env file: yes or no")
 	flags.StringVar(&o.Base64, "base64", "",
-		"whether JSON is in base64, as from etcd or Consul: yes or no")
+		"whether JSON is in base64, as from etcd or Consul: yes, no,\nor values for plain keys")
+	flags.StringSliceVar(&o.Drop, "drop", nil,
+		"fields or columns that may be lost, such as lease or flags")
 	flags.BoolVar(&o.Trim, "trim", false, "remove spaces around keys, values and cells")
 	term.AddChoice(cmd, l.output, "output", "o", "output format")
 	return cmd
@@ -80,7 +82,8 @@ var decisions = map[string]string{
 	"value":     "--value-column NAME",
 	"header":    "--header yes or no",
 	"dotenv":    "--dotenv yes or no",
-	"base64":    "--base64 yes or no",
+	"base64":    "--base64 values, yes (keys too) or no",
+	"drop":      "--drop NAME",
 }
 
 // otherWords are other words that people use for the values of flags.
@@ -99,7 +102,7 @@ func (l *loadCommand) check() error {
 			pairfile.CSV, pairfile.JSON, pairfile.Env, pairfile.Properties,
 		}},
 		{"header", &l.options.Header, []string{"yes", "no"}},
-		{"base64", &l.options.Base64, []string{"yes", "no"}},
+		{"base64", &l.options.Base64, []string{"yes", "no", pairfile.Base64Values}},
 		{"dotenv", &l.options.Dotenv, []string{"yes", "no"}},
 	} {
 		word := strings.ToLower(strings.TrimSpace(*c.value))
@@ -180,7 +183,8 @@ func (l *loadCommand) each(
 // refused adds the file to an error, and the flag that resolves it if there is one.
 func refused(file string, err error) error {
 	if c, ok := errors.AsType[*pairfile.Choice](err); ok {
-		return term.Usagef("%s: %w, with %s", file, err, decisions[c.Option])
+		return term.Usagef("%s: %w, with %s", file, err,
+			strings.Replace(decisions[c.Option], "NAME", cmp.Or(c.Field, "NAME"), 1))
 	}
 	return fmt.Errorf("%s: %w", file, err)
 }

@@ -6,7 +6,9 @@ import "fmt"
 type Choice struct {
 	// Option is the name of that field of Options, in lower case.
 	Option string
-	text   string
+	// Field is the name of the field or column that the option is to get, if that is known.
+	Field string
+	text  string
 }
 
 // Error implements error.

@@ -2,13 +2,14 @@
 // JSON, the exports of Consul and etcd, Java's properties, and lines of key=value.
 //
 // It owns the formats: encodings, separators, title rows, quotes. Its callers process
-// the pairs. Three rules hold:
+// the pairs. Four rules hold:
 //
 //  1. Values are text as it was typed: 007 stays 007, 1e3 is not a number, and
 //     $HOME is not expanded.
 //  2. An ambiguous file is refused, with the option that decides. One that may be a
 //     dump gets a warning instead.
-//  3. An error names the line.
+//  3. What a file says of a key is kept, or the file is refused.
+//  4. An error names the line.
 //
 // The file is read as a stream; of CSV and JSON one row or object at a time is in
 // memory.
@@ -44,10 +45,13 @@ const (
 	Properties = "properties" // as Java reads them
 )
 
+// Base64Values is a value of Options.Base64.
+const Base64Values = "values"
+
 // Options describe the file. The zero value lets Reader find out everything.
 type Options struct {
 	Format string
-	// Encoding is the name of the encoding, if the text is neither UTF-8 nor UTF-16.
+	// Encoding is the name of the encoding, if the text is not UTF-8 and has no byte order mark.
 	Encoding string
 	// Key and Value name a column of CSV, or a field of JSON's objects. A column can be
 	// a number, from 1. Without a Value, the value is the whole row, if it has more
@@ -60,8 +64,11 @@ type Options struct {
 	// Dotenv says whether quotes and comments after = have the meaning of a .env file,
 	// and don't belong to the value: yes or no.
 	Dotenv string
-	// Base64 says whether JSON's objects are encoded like those of etcd or Consul: yes or no.
+	// Base64 says whether JSON's objects are encoded like those of etcd or Consul: yes or no. With
+	// Base64Values their keys are plain text.
 	Base64 string
+	// Drop names the fields or columns, besides the key and the value, that may be lost.
+	Drop []string
 	// Trim removes spaces around keys, values and the cells of CSV.
 	Trim bool
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 )
 
 // export is the form in which another store writes a pair as JSON. The value is in base64, and
@@ -39,8 +40,14 @@ func (o *Options) exportOf(members []member) (*export, error) {
 		e = consulExport
 	case has(members, "Key", "Value", "Flags", "ModifyIndex"):
 		e = consulAPI
-	case o.Base64 == "yes" && (o.Key != "" || o.Value != ""):
-		return nil, errors.New("base64 is for the fields key and value: name no others")
+	case o.Base64 == Base64Values && mayBeEtcds(members):
+		return nil, choice("base64", "this looks like a key of etcd, whose keys are encoded too")
+	case o.Base64 == "yes" && o.Key+o.Value != "":
+		return nil, choice("base64", "only etcd's fields have encoded keys: say whether the "+
+			"values are encoded")
+	case o.Base64 == Base64Values:
+		key, value := cmp.Or(o.Key, "key"), cmp.Or(o.Value, "value")
+		return &export{"JSON, values in base64", key, value, false}, nil
 	case o.Base64 == "yes":
 		return etcdExport, nil
 	case mayBeEtcds(members):
@@ -83,6 +90,11 @@ func (e *export) pair(members []member) (pair Pair, err error) {
 	case err != nil:
 	case len(pair.Key) == 0:
 		err = errEmptyKey
+	case e.isKeyEncoded && !utf8.Valid(pair.Key) && !has(members, "mod_revision"):
+		err = choice("base64", "the key %s is no text in base64: say whether only the values are "+
+			"encoded", find(members, e.key))
+	case !has(members, e.value) && !e.isKeyEncoded:
+		err = fmt.Errorf("there is no %q", e.value)
 	default:
 		pair.Value, err = decoded(members, e.value)
 	}
@@ -122,7 +134,7 @@ func (j *objects) answer(members []member, line int) error {
 		return errors.New("this is an answer of etcd, but no list of keys: write one with " +
 			"etcdctl get --prefix -w json")
 	}
-	o := &Options{Base64: "no"}
+	o := &Options{Base64: "no", Drop: j.options.Drop}
 	if has(members, "header") {
 		o.Base64 = cmp.Or(j.options.Base64, "yes")
 	}

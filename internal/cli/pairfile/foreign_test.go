@@ -67,7 +67,7 @@ func TestExports(t *testing.T) {
 		`[{"key":"a","flags":0,"value":"MQ=="}]`:                      "|a=1",
 		`[{"Key":"a/","Flags":0,"Value":null,"ModifyIndex":1}]`:       "|a/=",
 		head + "}\n" + head + `,"kvs":[` + item + `,{"key":"Yg=="}]}`: "||a=\xff\n||b=",
-		`{"key":"a","flags":0,"value":"true","by":"me"}`:              "|a=true",
+		`{"key":"a","flags":0,"value":"true","by":""}`:                "|a=true",
 		`{"revision":2,"kvs":[{"key":"name","value":"Anna"}]}`:        "|name=Anna",
 		`{"key":"name","value":"Anna","mod_revision":2}`:              "|name=Anna",
 
@@ -78,6 +78,32 @@ func TestExports(t *testing.T) {
 	})
 	expect(t, "-", Options{Base64: "yes"}, map[string]string{item: "|a=\xff", bare: "|b="})
 	expect(t, "-", Options{Base64: "no"}, map[string]string{text: "|a=x y"})
+}
+
+func TestNothingIsDropped(t *testing.T) {
+	const (
+		flags  = `[{"key":"a","flags":42,"value":"MQ=="}]`
+		leased = `{"header":{"member_id":1},"kvs":[{"key":"YQ==","value":"MQ==","lease":7}]}`
+		dumped = `{"key":"a","value":"1","mod_revision":2,"lease":"7"}`
+		table  = "key,value,TTL\na,1,60\n"
+		consul = `[{"key":"app/host","value":"MQ=="},{"key":"b","value":"/wAA"}]`
+	)
+	expect(t, "-", Options{}, map[string]string{
+		flags: `"flags" is 42`, leased: `"lease" is 7`, dumped: `"lease" is 7`,
+		table: `"TTL" is 60`, consul: "may be in base64",
+
+		"key,value,ttl\na,1,\n":                                  "||a=1",
+		`[{"key":"a","value":"true"}]`:                           "|a=true",
+		`{"key":"a","value":"MQ==","mod_revision":2}`:            "|a=MQ==",
+		`[{"key":"a","value":"MQ=="},{"key":"b","value":"x y"}]`: "|a=MQ==\n|b=x y",
+	})
+	expect(t, "-", Options{Drop: []string{"flags", "lease", "ttl"}}, map[string]string{
+		flags: "|a=1", leased: "|a=1", dumped: "|a=1", table: "||a=1",
+	})
+	expect(t, "-", Options{Base64: Base64Values}, map[string]string{
+		consul: "|app/host=1\n|b=\xff\x00\x00",
+	})
+	expect(t, "-", Options{Base64: "yes"}, map[string]string{consul: "only the values"})
 }
 
 func TestRowEnds(t *testing.T) {

@@ -66,7 +66,7 @@ func headerRow(rows [][]string, o *Options, width int) (int, error) {
 			listed(rows[first]))
 	case o.Header == "yes":
 		return first, nil
-	case len(rows) > 1 && areNames(rows[first]):
+	case len(rows) > 1 && (areNames(rows[first]) || columnOf(rows[first], "key") >= 0):
 		return -1, choice("header", "%s may be the names of the columns, or a key and its value: "+
 			"say whether they are names", listed(rows[first]))
 	}

@@ -22,6 +22,7 @@ type objects struct {
 	inArray bool
 	begun   bool
 	ready   []Pair
+	doubt   base64Doubt
 }
 
 func newObjects(in *bufio.Reader, o *Options) *Reader {
@@ -42,7 +43,9 @@ func newObjects(in *bufio.Reader, o *Options) *Reader {
 
 func (j *objects) next() (Pair, error) {
 	for len(j.ready) == 0 {
-		if err := j.fill(); err != nil {
+		if err := j.fill(); errors.Is(err, io.EOF) {
+			return Pair{}, cmp.Or(j.doubt.check(), err)
+		} else if err != nil {
 			return Pair{}, err
 		}
 	}
@@ -87,18 +90,28 @@ func (j *objects) fill() error {
 // queue queues the pair of an object.
 func (j *objects) queue(o *Options, raw json.RawMessage, members []member, line int) error {
 	var pair Pair
+	key, value := "key", "value"
 	e, err := o.exportOf(members)
 	if e != nil {
-		j.reader.Form = e.form
+		j.reader.Form, key, value = e.form, e.key, e.value
 		pair, err = e.pair(members)
 	} else if err == nil {
 		pair, err = o.pair(raw, members)
 	}
-	if err == nil {
-		pair.Line = line
-		j.ready = append(j.ready, pair)
+	isChosen := e == nil && o.Key+o.Value != "" // the user has said which fields count
+	if err == nil && !isChosen {
+		err = o.checkMembers(members, key, value)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	isWhole, isDumped := o.Key != "" && o.Value == "", has(members, "mod_revision")
+	if e == nil && o.Base64 == "" && !isWhole && !isDumped {
+		j.doubt.add(find(members, cmp.Or(o.Value, value)))
+	}
+	pair.Line = line
+	j.ready = append(j.ready, pair)
+	return nil
 }
 
 // object reads the next object.

@@ -2,11 +2,13 @@ package pairfile
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 )
 
@@ -16,8 +18,8 @@ type table struct {
 	layout layout
 	skip   int // rows before the first pair
 	// before is the number of lines that csv has not seen.
-	before int
-	trim   bool
+	before  int
+	options *Options
 }
 
 func newTable(in *bufio.Reader, sample string, o *Options) (*Reader, error) {
@@ -41,7 +43,7 @@ func newTable(in *bufio.Reader, sample string, o *Options) (*Reader, error) {
 			return nil, err
 		}
 	}
-	t := &table{csv: newCSV(in, separator), before: before, trim: o.Trim}
+	t := &table{csv: newCSV(in, separator), before: before, options: o}
 	if t.layout, t.skip, err = layoutOf(rowsOf(sample, separator), o); err != nil {
 		return nil, err
 	}
@@ -165,6 +167,9 @@ func (t *table) next() (Pair, error) {
 		}
 		spaced := t.spaces(row)
 		pair, err := t.layout.pair(row)
+		if err == nil {
+			err = t.checkCells(row)
+		}
 		if err != nil {
 			return pair, fmt.Errorf("line %d: %w", line, err)
 		}
@@ -173,12 +178,29 @@ func (t *table) next() (Pair, error) {
 	}
 }
 
+// checkCells refuses cells that would be lost, unless the user has chosen the columns.
+func (t *table) checkCells(row []string) error {
+	l := &t.layout
+	if l.value < 0 || t.options.Value != "" {
+		return nil
+	}
+	for i, name := range l.header[:min(len(l.header), len(row))] {
+		if i == l.key || i == l.value {
+			continue
+		}
+		if err := t.options.checkUnused(cmp.Or(name, strconv.Itoa(i+1)), row[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // spaces removes the spaces around cells, or reports whether there are any inside of the
 // value, which is the whole row.
 func (t *table) spaces(row []string) (left bool) {
 	for i, cell := range row {
 		trimmed := strings.TrimSpace(cell)
-		if t.trim {
+		if t.options.Trim {
 			row[i] = trimmed
 		} else if trimmed != cell && t.layout.value < 0 {
 			left = true
