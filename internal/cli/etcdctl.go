@@ -19,7 +19,7 @@ var etcdctlAdvice = map[string]string{
 	"consistency":        "write --serializable for --consistency=s",
 	"order":              "--reverse is for descending order",
 	"sort-by":            "keys come in their own order",
-	"insecure-transport": "write http:// before the endpoints",
+	"insecure-transport": "write https:// before the endpoints, or http:// for plaintext",
 	"cluster":            "miruvor status shows the whole cluster; leave it out",
 	"physical":           "space is given back in the background; leave it out",
 	"dial-timeout":       "--timeout is for the whole request",

@@ -17,6 +17,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Context has the values of the flags with the same names. Paths are absolute.
@@ -31,11 +33,20 @@ type Context struct {
 	Tenant    string   `yaml:"tenant,omitempty"`
 }
 
+// UsesTLS reports whether an endpoint asks for TLS.
+func (c *Context) UsesTLS() bool {
+	return slices.ContainsFunc(c.Endpoints, func(endpoint string) bool {
+		return strings.HasPrefix(strings.ToLower(endpoint), "https://")
+	})
+}
+
 // File has a user's contexts.
 type File struct {
 	// Current is the one for commands that name no cluster, "" for none.
-	Current  string             `yaml:"current,omitempty"`
+	Current  string             `yaml:"current"`
 	Contexts map[string]Context `yaml:"contexts"`
+	// text is what was read, with its comments.
+	text []byte
 }
 
 // PathEnv names another file than the default.
@@ -55,17 +66,21 @@ func Path() string {
 
 // Read returns the file, which is empty if it does not exist, or is in a directory of another user.
 func Read() (*File, error) {
-	f := &File{}
+	var text []byte
 	if _, err := os.Stat(Path()); err == nil {
-		text, err := os.ReadFile(Path())
-		if err != nil {
+		if text, err = notation.ReadText(Path()); err != nil {
 			return nil, err
 		}
-		decoder := yaml.NewDecoder(bytes.NewReader(text))
-		decoder.KnownFields(true)
-		if err := decoder.Decode(f); err != nil && !errors.Is(err, io.EOF) {
-			return nil, fmt.Errorf("%s: %w", Path(), err)
-		}
+	}
+	return parse(text)
+}
+
+func parse(text []byte) (*File, error) {
+	f := &File{text: text}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(f); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", Path(), err)
 	}
 	if f.Contexts == nil {
 		f.Contexts = map[string]Context{}
@@ -106,13 +121,18 @@ func Change(change func(*File) error) (*File, error) {
 	}
 	defer held.Close()
 	f, err := Read()
-	if err == nil {
-		err = change(f)
-	}
 	if err != nil {
 		return nil, err
 	}
-	return f, f.write(path)
+	before := maps.Clone(f.Contexts)
+	if err := change(f); err != nil {
+		return nil, err
+	}
+	hasNewPassword := slices.ContainsFunc(f.Names(), func(name string) bool {
+		password := f.Contexts[name].Password
+		return password != "" && password != before[name].Password
+	})
+	return f, f.write(path, hasNewPassword)
 }
 
 const lockWaitMax = 30 * time.Second
@@ -128,24 +148,4 @@ func lock(path string) (io.Closer, error) {
 			return nil, fmt.Errorf("locking %s: %w", path, err)
 		}
 	}
-}
-
-// write replaces the file atomically. Only its owner may read it.
-func (f *File) write(path string) error {
-	text, err := yaml.Marshal(f)
-	if err != nil {
-		return err
-	}
-	next, err := os.CreateTemp(filepath.Dir(path), ".contexts-")
-	if err != nil {
-		return err
-	}
-	_, err = next.Write(text)
-	if err = errors.Join(err, next.Sync(), next.Close()); err == nil {
-		err = os.Rename(next.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(next.Name()))
-	}
-	return nil
 }

@@ -1,14 +1,15 @@
 package contexts
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/miruvor/miruvor/internal/notation"
@@ -21,9 +22,26 @@ func OfEtcdctl(variables map[string]string) (Context, error) {
 		Endpoints: notation.List(get("ENDPOINTS")), CACert: get("CACERT"), Cert: get("CERT"),
 		Key: get("KEY"), User: get("USER"), Password: get("PASSWORD"),
 	}
-	c.Insecure, _ = notation.Bool(get("INSECURE_SKIP_TLS_VERIFY"))
-	if len(c.Endpoints) == 0 && c.CACert+c.Cert+c.User == "" {
+	var err error
+	c.Insecure, err = notation.Bool(cmp.Or(get("INSECURE_SKIP_TLS_VERIFY"), "false"))
+	allowsPlain, errPlain := notation.Bool(cmp.Or(get("INSECURE_TRANSPORT"), "true"))
+	switch {
+	case err != nil:
+		return c, fmt.Errorf("ETCDCTL_INSECURE_SKIP_TLS_VERIFY: %w", err)
+	case errPlain != nil:
+		return c, fmt.Errorf("ETCDCTL_INSECURE_TRANSPORT: %w", errPlain)
+	case get("DISCOVERY_SRV") != "":
+		return c, errors.New("a context can't look up the nodes of ETCDCTL_DISCOVERY_SRV: unset " +
+			"it, and put their URLs into ETCDCTL_ENDPOINTS")
+	case len(c.Endpoints) == 0 && c.CACert+c.Cert+c.User == "":
 		return c, errors.New("none of ETCDCTL_ENDPOINTS, _CACERT, _CERT and _USER is set")
+	case len(c.Endpoints) == 0:
+		c.Endpoints = []string{"127.0.0.1:2379"}
+	}
+	for i, endpoint := range c.Endpoints {
+		if !allowsPlain && !strings.Contains(endpoint, "://") {
+			c.Endpoints[i] = "https://" + endpoint
+		}
 	}
 	return c, nil
 }
@@ -34,41 +52,55 @@ const KubeadmDir = "/etc/kubernetes"
 // OfKubeadm returns the context that the API server of a control plane has. dir is KubeadmDir, or
 // a copy of it. Without the API server's manifest it is that of kubeadm's defaults.
 func OfKubeadm(dir string) (Context, error) {
-	flags := map[string]string{
-		"--etcd-servers":  "https://127.0.0.1:2379",
-		"--etcd-cafile":   KubeadmDir + "/pki/etcd/ca.crt",
-		"--etcd-certfile": KubeadmDir + "/pki/apiserver-etcd-client.crt",
-		"--etcd-keyfile":  KubeadmDir + "/pki/apiserver-etcd-client.key",
+	c, err := OfManifest(filepath.Join(dir, manifestsDir, "kube-apiserver.yaml"))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return c, err
 	}
-	args, err := argumentsIn(filepath.Join(dir, "manifests", "kube-apiserver.yaml"))
-	if err == nil {
-		clear(flags)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return Context{}, err
+	return Context{
+		Endpoints: []string{"https://127.0.0.1:2379"},
+		CACert:    filepath.Join(dir, "pki/etcd/ca.crt"),
+		Cert:      filepath.Join(dir, "pki/apiserver-etcd-client.crt"),
+		Key:       filepath.Join(dir, "pki/apiserver-etcd-client.key"),
+	}, nil
+}
+
+const manifestsDir = "manifests"
+
+// OfManifest returns the context in the manifest of an API server. If that is in a copy of
+// KubeadmDir, so are the certificates.
+func OfManifest(path string) (c Context, _ error) {
+	args, err := argumentsIn(path)
+	if err != nil {
+		return c, err
 	}
-	for _, arg := range args {
-		name, value, _ := strings.Cut(arg, "=")
-		flags[name] = value
-	}
-	path := func(flag string) string {
-		if rest, ok := strings.CutPrefix(flags[flag], KubeadmDir+"/"); ok {
-			return filepath.Join(dir, rest)
-		}
-		return flags[flag]
-	}
-	c := Context{
-		Endpoints: notation.List(flags["--etcd-servers"]), CACert: path("--etcd-cafile"),
-		Cert: path("--etcd-certfile"), Key: path("--etcd-keyfile"),
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.ParseErrorsAllowlist.UnknownFlags = true
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.ReplaceAll(name, "_", "-")) // as the API server does
+	})
+	flags.StringSliceVar(&c.Endpoints, "etcd-servers", nil, "")
+	flags.StringVar(&c.CACert, "etcd-cafile", "", "")
+	flags.StringVar(&c.Cert, "etcd-certfile", "", "")
+	flags.StringVar(&c.Key, "etcd-keyfile", "", "")
+	if err := flags.Parse(args); err != nil {
+		return c, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(c.Endpoints) == 0 {
-		return c, fmt.Errorf("the API server's manifest in %s has no --etcd-servers", dir)
+		return c, fmt.Errorf("%s has no --etcd-servers; name the manifest of the API server", path)
 	}
-	return c, nil
+	dir, err := filepath.Abs(filepath.Dir(path))
+	for _, file := range []*string{&c.CACert, &c.Cert, &c.Key} {
+		rest, isKubeadms := strings.CutPrefix(*file, KubeadmDir+"/")
+		if isKubeadms && filepath.Base(dir) == manifestsDir {
+			*file = filepath.Join(filepath.Dir(dir), rest)
+		}
+	}
+	return c, err
 }
 
 // argumentsIn returns the command lines in the manifest of a pod.
 func argumentsIn(path string) (args []string, _ error) {
-	text, err := os.ReadFile(path)
+	text, err := notation.ReadText(path)
 	if err != nil {
 		return nil, err
 	}

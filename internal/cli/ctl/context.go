@@ -50,8 +50,8 @@ password is saved too, in a file that only you may read. Certificates are saved 
 	}
 	r := AddRemote(cmd)
 	cmd.Flags().StringVar(&from, "from", "",
-		"take the rest from etcdctl (its variables), from\nkubeadm, or from a copy of "+
-			contexts.KubeadmDir)
+		"take the rest from etcdctl (its variables), from\nkubeadm, from a copy of "+
+			contexts.KubeadmDir+", or from\nthe manifest of an API server")
 	r.context.source = func() (*contexts.Context, error) { return contextFrom(from) }
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !contextName.MatchString(args[0]) {
@@ -89,8 +89,11 @@ func contextFrom(source string) (*contexts.Context, error) {
 		c, err = contexts.OfKubeadm(contexts.KubeadmDir)
 	case info != nil && info.IsDir():
 		c, err = contexts.OfKubeadm(source)
+	case info != nil:
+		c, err = contexts.OfManifest(source)
 	default:
-		return nil, term.Usagef("--from is %q, it must be etcdctl, kubeadm or a directory", source)
+		return nil, term.Usagef("--from is %q, it must be etcdctl, kubeadm, a directory or a file",
+			source)
 	}
 	return &c, err
 }

@@ -19,6 +19,8 @@ type contextFlag struct {
 	source func() (*contexts.Context, error)
 	// applied names the flags that the context has set.
 	applied []string
+	// usesTLS makes TLS the default for endpoints that replace the context's, too.
+	usesTLS bool
 }
 
 // IsFromContext reports whether a flag has its value from a context.
@@ -83,6 +85,7 @@ func (f *contextFlag) apply(cmd *cobra.Command) (getenv func(string) string, _ e
 	if getenv = os.Getenv; overrides {
 		getenv = func(string) string { return "" }
 	}
+	f.usesTLS = c.UsesTLS()
 	insecure := ""
 	if c.Insecure {
 		insecure = "true"

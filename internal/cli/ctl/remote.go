@@ -93,7 +93,7 @@ func (r *Remote) check() error {
 		if err != nil {
 			return term.Usage(fmt.Errorf("--endpoints: %w", err))
 		}
-		if r.tls.given() && !strings.Contains(endpoint, "://") {
+		if (r.tls.given() || r.context.usesTLS) && !strings.Contains(endpoint, "://") {
 			address = "https://" + address
 		}
 		r.endpoints[i] = address
