@@ -3,6 +3,7 @@ package main
 
 import (
 	"os"
+	_ "time/tzdata" // TZ also works where the system has no zones, as in the image
 
 	"github.com/miruvor/miruvor/internal/cli"
 )

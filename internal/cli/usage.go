@@ -44,10 +44,10 @@ func refuseUsage(cmd *cobra.Command) {
 			if advice := argsAdvice(cmd, args); advice != "" {
 				return term.Usagef("%s: %s", cmd.Name(), advice)
 			}
-			if missing := missingArgument(cmd, args); missing != "" {
-				err = fmt.Errorf("%s is missing", missing)
-			} else if extra := extraArgument(cmd, args, check); extra != "" {
+			if extra := extraArgument(cmd, args, check); extra != "" {
 				err = fmt.Errorf("%q is one argument too many", extra)
+			} else if missing := missingArgument(cmd, args); missing != "" {
+				err = fmt.Errorf("%s is missing", missing)
 			}
 			return term.Usagef("%s: %v; the usage is: %s", cmd.Name(), err, cmd.UseLine())
 		}

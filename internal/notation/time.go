@@ -40,7 +40,7 @@ func Age(text string) (age time.Duration, ok bool) {
 
 // Time parses an Age, a Unix time, the name of a backup, or a date and a time of day as logs and
 // common programs print them. The date and the zone default to those of now. Without a year, it
-// is the last such time.
+// is the last such time. Without a date, it is yesterday's if that is nearer than today's.
 func Time(text string, now time.Time) (time.Time, error) {
 	if age, ok := Age(text); ok {
 		return now.Add(-age), nil
@@ -63,7 +63,9 @@ func Time(text string, now time.Time) (time.Time, error) {
 	}
 	today, yesterday := now.Format(time.DateOnly), now.AddDate(0, 0, -1).Format(time.DateOnly)
 	text = strings.NewReplacer("TODAY", today, "YESTERDAY", yesterday).Replace(text)
-	if colon := strings.IndexByte(text, ':'); colon == 1 || colon == 2 {
+	colon := strings.IndexByte(text, ':')
+	isTimeOfDay := colon == 1 || colon == 2
+	if isTimeOfDay {
 		text = today + " " + text
 	}
 	for _, layout := range timeLayouts() {
@@ -78,6 +80,10 @@ func Time(text string, now time.Time) (time.Time, error) {
 		}
 		if t.Year() == 0 {
 			t = inLastYear(t, now.Add(day))
+		}
+		// A time that is a few hours ahead is rather a mistake of zone, so it stays ahead.
+		if isTimeOfDay && t.Sub(now) > day/2 {
+			t = t.AddDate(0, 0, -1)
 		}
 		return t, nil
 	}

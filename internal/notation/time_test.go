@@ -39,3 +39,15 @@ func TestTime(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeOfDayAfterMidnight(t *testing.T) {
+	now := time.Date(2026, 5, 17, 0, 10, 0, 0, time.UTC)
+	for text, age := range map[string]time.Duration{
+		"23:55": 15 * time.Minute, "0:05": 5 * time.Minute, "2:10": -2 * time.Hour,
+		"today 23:10": -23 * time.Hour,
+	} {
+		if got, err := Time(text, now); err != nil || now.Sub(got) != age {
+			t.Errorf("%q is %v, %v", text, got, err)
+		}
+	}
+}

@@ -1,7 +1,10 @@
 package term
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,8 +30,29 @@ func AddAt(cmd *cobra.Command, what string) *At {
 // Set implements pflag.Value.
 func (a *At) Set(text string) (err error) {
 	a.text = text
-	a.Time, err = notation.Time(text, time.Now())
-	return err
+	now := time.Now()
+	if a.Time, err = notation.Time(text, now); err != nil {
+		if _, notNumber := notation.Whole(text); notNumber == nil {
+			return errors.New("a number needs a unit, as in '60 seconds ago'; a revision goes " +
+				"into --revision")
+		}
+		return err
+	}
+	elsewhere, _ := notation.Time(text, now.In(time.FixedZone("", 3600)))
+	if zone := unknownZone(); zone != "" && !elsewhere.Equal(a.Time) {
+		return fmt.Errorf("TZ is %q, which is no known zone: set it to one such as "+
+			"Europe/Berlin, or write an offset, such as +02:00", zone)
+	}
+	return nil
+}
+
+// unknownZone returns TZ if Go has not understood it, and has taken UTC instead.
+func unknownZone() string {
+	zone := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	if time.Local.String() != "UTC" || zone == "UTC" || zone == "UTC0" {
+		return ""
+	}
+	return zone
 }
 
 // Type implements pflag.Value.
