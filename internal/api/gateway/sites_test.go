@@ -10,7 +10,7 @@ func TestListedSites(t *testing.T) {
 	ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	handler := OnlyHosts([]string{"node"}, &Gateway{
 		next: ok, probes: map[string]http.Handler{"/version": ok},
-		browserPolicy: newBrowserPolicy(nil), origins: []string{"http://app"},
+		browserPolicy: &browserPolicy{}, origins: []string{"http://app"},
 		apiOrigins: []string{"http://own"},
 	})
 	for request, want := range map[[3]string]int{
