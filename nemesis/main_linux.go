@@ -54,7 +54,7 @@ func parse() (*options, error) {
 	flag.IntVar(&c.replicas, "replicas", 3, "how many of them hold a shard, at most")
 	flag.IntVar(&o.shards, "shards", 4, "how many shards, 1 to 8")
 	flag.IntVar(&c.tenants, "tenants", 0, "how many tenants beside the default one, up to 8")
-	flag.StringVar(&c.readMode, "read-mode", "lease",
+	flag.StringVar(&c.readMode, "read-mode", "quorum",
 		"lease, or quorum: then clocks jump as well")
 	flag.Func("engines", "pebble,rocksdb: the storage engines of the nodes, in turn;\n"+
 		"rocksdb needs -tags rocksdb", c.setEngines)

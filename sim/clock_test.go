@@ -23,13 +23,15 @@ func frozen(seed uint64, mode replica.ReadMode) Config {
 const frozenSeeds = 60
 
 // TestStoppedClocks pauses machines together with their clocks, while other clocks run
-// on. Reads that ask a quorum are never stale.
+// on. Reads that ask a quorum, as they do by default, are never stale. Nor are the answers
+// about leases, or the progress of watches.
 func TestStoppedClocks(t *testing.T) {
 	for seed := range suite.Size[uint64](4, frozenSeeds/3) {
 		cfg := frozen(seed, replica.ReadQuorum)
 		if seed%2 == 1 { // then nodes read ranges from their own copies
 			cfg.Shape.Shards = 1
 		}
+		cfg.Load.Watchers, cfg.Load.LeaseHolders = 2, int(seed/2%2)*2
 		if r := run(t, cfg); r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
 		}

@@ -258,6 +258,9 @@ func Random(seed uint64) Config {
 		cfg.ReadMode = replica.ReadQuorum
 		cfg.Drift = 0.5 * rng.Float64()
 	}
+	if seed%13 >= 7 { // so that most seeds have the default of a server
+		cfg.ReadMode = replica.ReadQuorum
+	}
 	cfg.Faults.PutBack = 0.4
 	cfg.Load.Watchers = max(0, rng.IntN(5)-1)
 	cfg.Load.Alarmers = max(0, rng.IntN(4)-1)
@@ -271,7 +274,7 @@ func Random(seed uint64) Config {
 	cfg.Sizes.Round = []int{0, 0, 0, 0, 1, 1, 8}[seed%7]
 	cfg.Sizes.Value = []int{0, 8, 16}[rng.IntN(3)]
 	cfg.Sizes.Tail = []uint64{20, 3, 3}[rng.IntN(3)]
-	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.LeaseHolders == 0 && !cfg.Faults.none() {
+	if cfg.ReadMode == replica.ReadQuorum && !cfg.Faults.none() {
 		cfg.Faults.Freeze = 2 * time.Second
 	}
 	randomMapChanges(rng, &cfg)

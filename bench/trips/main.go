@@ -94,8 +94,8 @@ func (o *options) systems() (_ []cluster.System, err error) {
 		cluster.Etcd{Binary: o.etcd, Flags: flags},
 		cluster.DropIn{Etcd: cluster.Etcd{Binary: o.miruvor, Flags: flags}},
 		cluster.Miruvor{
-			Title: "miruvor start", Binary: o.miruvor,
-			Flags: append(strings.Fields(o.flags), flags...),
+			Title: "miruvor start --read-mode lease", Binary: o.miruvor,
+			Flags: append(strings.Fields("--read-mode lease "+o.flags), flags...),
 		},
 	}, err
 }

@@ -155,7 +155,6 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
 	e.setDefault("data", values.Get("name")+".etcd")
 	e.setDefault("client", etcdflags.Find("listen-client-urls").Default)
 	e.setDefault("peer", etcdflags.Find("listen-peer-urls").Default)
-	e.setDefault("read-mode", "quorum")
 	c := &e.start.settings.Config
 	c.StrictReconfig = values.Get("strict-reconfig-check") == "true"
 	c.ReusePort = values.Get("socket-reuse-port") == "true"
@@ -234,8 +233,7 @@ const etcdText = `Start a node with the flags, environment variables (ETCD_NAME 
 configuration file of etcd 3.7. A binary or link that is called etcd does the same.
 
 Miruvor's own settings can be given as variables, such as MIRUVOR_INITIAL_SHARDS=4:
-see miruvor start --help. Here --data-dir is NAME.etcd by default, the log is JSON,
-and a majority confirms reads (MIRUVOR_READ_MODE=lease is faster, and trusts clocks).
+see miruvor start --help. Here --data-dir is NAME.etcd by default, and the log is JSON.
 `
 
 // etcdHelp lists the flags by topic.

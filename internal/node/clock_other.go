@@ -10,6 +10,6 @@ import (
 
 var clockStart = time.Now()
 
-// readClock reads Go's monotonic clock. Where it stops while the machine is suspended,
-// run with ReadQuorum.
+// readClock reads Go's monotonic clock. It may stop while the machine is suspended, which only
+// ReadLease minds.
 func readClock() wire.Instant { return wire.Instant(time.Since(clockStart)) + 1 }

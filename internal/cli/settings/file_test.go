@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/replica"
 )
 
 // splits returns the split keys of a configuration.
@@ -67,18 +68,18 @@ func TestNumbersOfAFile(t *testing.T) {
 // TestFilesThatAreWrittenOtherwise: names in other forms, merged mappings, UTF-16.
 func TestFilesThatAreWrittenOtherwise(t *testing.T) {
 	for name, file := range map[string]string{
-		"underscores": "read_mode: quorum\nname: n1",
-		"capitals":    "Read-Mode: Quorum\nNAME: n1",
-		"camel case":  "readMode: quorum\nname: n1",
-		"a document":  "# of n1\n---\nname: n1\nread-mode: quorum\n...\n",
-		"an end":      "name: n1\nread-mode: quorum\n---\n",
-		"JSON":        "{\n\t\"name\": \"n1\",\n\t\"read-mode\": \"quorum\"\n}\n",
-		"a block":     "name: |\n  n1\nread-mode: >-\n  quorum\n",
-		"merged":      "<<: {name: n2, read-mode: quorum}\nname: n1\n",
-		"UTF-16":      inUTF16("name: n1\nread-mode: quorum\n"),
+		"underscores": "read_mode: lease\nname: n1",
+		"capitals":    "Read-Mode: Lease\nNAME: n1",
+		"camel case":  "readMode: lease\nname: n1",
+		"a document":  "# of n1\n---\nname: n1\nread-mode: lease\n...\n",
+		"an end":      "name: n1\nread-mode: lease\n---\n",
+		"JSON":        "{\n\t\"name\": \"n1\",\n\t\"read-mode\": \"lease\"\n}\n",
+		"a block":     "name: |\n  n1\nread-mode: >-\n  lease\n",
+		"merged":      "<<: {name: n2, read-mode: lease}\nname: n1\n",
+		"UTF-16":      inUTF16("name: n1\nread-mode: lease\n"),
 	} {
 		c, problems := load(t, nil, nil, file)
-		if problems != "" || c.Node.Name != "n1" || c.Node.ReadMode == 0 {
+		if problems != "" || c.Node.Name != "n1" || c.Node.ReadMode != replica.ReadLease {
 			t.Errorf("%s: %s: %+v", name, problems, c.Node)
 		}
 	}

@@ -184,9 +184,9 @@ func (f flags) follow() {
 func (f flags) service() {
 	f.choice(&f.c.Durability, "durability", "sync|os|memory",
 		"a write is acknowledged once a quorum has it: on disk, in\nthe page cache, or in memory")
-	f.choice(&f.c.ReadMode, "read-mode", "lease|quorum",
-		"lease: reads trust that clocks run about equally fast, and\n"+
-			"never stop. quorum: reads ask a quorum; needed where a\nhypervisor pauses machines")
+	f.choice(&f.c.ReadMode, "read-mode", "quorum|lease",
+		"quorum: a majority confirms reads. lease: saves that round\n"+
+			"trip, but a paused virtual machine may serve stale reads")
 	f.choice(&f.c.StorageEngine, "storage-engine", strings.Join(storage.Names(), "|"),
 		"engine of a new data directory, which keeps it for good;\n"+
 			"memory needs --durability memory")

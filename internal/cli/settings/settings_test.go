@@ -91,7 +91,7 @@ func TestEverySettingIsAFlagAVariableAndALine(t *testing.T) {
 		"storage-engine": "pebble",
 		"auto-split":     "true", "auto-split-bytes": "67108864", "auto-split-load": "500",
 		"snapshot-rate": "2097152", "cache-bytes": "16777216", "avoid-leading": "true",
-		"read-mode": "quorum", "request-timeout": "7s", "max-request-bytes": "4096",
+		"read-mode": "lease", "request-timeout": "7s", "max-request-bytes": "4096",
 		"auto-compaction-mode": "revision", "auto-compaction-retention": "1000",
 		"quota-backend-bytes": "5000000000", "watch-progress-notify-interval": "3s",
 		"max-concurrent-streams": "100", "grpc-keepalive-min-time": "2s",

@@ -88,9 +88,9 @@ func (p *Plane) proposeMark(sys *replica.Replica, mark kv.Revision) {
 	}
 }
 
-// LastAllocated returns the last assigned revision, or 0 if another leader may have
-// assigned later ones.
-func (p *Plane) LastAllocated(now wire.Instant) kv.Revision { return p.source().allocated(now) }
+// LastAllocated returns the last revision that this node knows its source to have assigned, or 0.
+// Leaders may close it.
+func (p *Plane) LastAllocated() kv.Revision { return p.source().allocated() }
 
 // LastServed returns the last assigned revision, or 0 if this node assigns none. It needs no lease,
 // so a former leader may return an old one.
@@ -113,8 +113,7 @@ func notLeader(r *replica.Replica) wire.Response {
 }
 
 // answerRevisions assigns revisions, and proposes a higher mark before they run out.
-// Each answer is sent only if the leader lease still holds after its revisions were
-// taken.
+// Each answer is sent only if this replica still leads after its revisions were taken.
 func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 	fenced := !sys.Mode().Mode.TakesWrites()
 	for len(p.requests) > 0 {

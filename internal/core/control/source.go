@@ -13,9 +13,9 @@ import (
 type revisionSource interface {
 	// serve answers a request to a replica here.
 	serve(now wire.Instant, from replica.Origin, r *replica.Replica, req *wire.OracleRequest)
-	// allocated returns the last assigned revision, or 0 if another leader may have
-	// assigned later ones.
-	allocated(now wire.Instant) kv.Revision
+	// allocated returns a revision that is assigned, or 0. Another leader may have assigned
+	// later ones, but none will assign it or an earlier one.
+	allocated() kv.Revision
 	// lastFor returns the last revision for a compaction, read after the compaction was
 	// queued; false if it is unknown yet.
 	lastFor(j *compactJob) (kv.Revision, bool)
@@ -58,9 +58,8 @@ func (p sharedOracle) serve(
 	}
 }
 
-func (p sharedOracle) allocated(now wire.Instant) kv.Revision {
-	sys := p.system()
-	if sys == nil || !p.oracle.Serving() || !sys.HoldsLease(now) {
+func (p sharedOracle) allocated() kv.Revision {
+	if p.system() == nil || !p.oracle.Serving() {
 		return 0
 	}
 	return p.oracle.Last()
@@ -127,7 +126,7 @@ func (p shardLog) serve(
 	}
 }
 
-func (p shardLog) allocated(wire.Instant) kv.Revision {
+func (p shardLog) allocated() kv.Revision {
 	// A replica at an earlier epoch may be about to be emptied.
 	r, sys := p.replica(), p.system()
 	if r != nil && (sys == nil || r.Mode().Epoch >= sys.Mode().Epoch) {

@@ -134,8 +134,8 @@ func (c *Closing) TakeClosed(closed *wire.Closed) {
 // An applied transaction of this shard closes its revision, because revisions in the
 // log only grow. Transactions over several shards that hold locks here may still commit
 // at a lower one, so no revision at or above that is closed. Beyond its last write, a
-// leader closes on request: it gets an allocated revision from the oracle, checks its
-// lease, then looks at the writes in flight, in this order. Otherwise a deposed leader
+// leader closes on request: it gets an allocated revision from the oracle, makes sure that it
+// still leads, then looks at the writes in flight, in this order. Otherwise a deposed leader
 // could close revisions at which its successor writes.
 type closedTracker struct {
 	upTo kv.Revision
@@ -144,6 +144,10 @@ type closedTracker struct {
 	oldest, last closingPromise
 	// since is the index at which the shard was last emptied. Earlier promises are void.
 	since uint64
+	// offered is an allocated revision that a leader without a lease closes once a quorum has
+	// answered a heartbeat from after offeredAt.
+	offered   kv.Revision
+	offeredAt wire.Instant
 }
 
 // closingPromise says that rev is closed once index is applied.
@@ -176,12 +180,17 @@ func (c *closedTracker) indexApplied(index uint64) {
 }
 
 // ObserveAllocated handles a revision that the oracle had allocated before now was
-// read. A leader whose lease holds closes it, as far as nothing in flight can commit
-// there.
+// read. A leader closes it, as far as nothing in flight can commit there: at once if its
+// lease holds, and else in a later call, when its regular heartbeats have confirmed it.
 func (c *Closing) ObserveAllocated(now wire.Instant, last kv.Revision) {
 	c.allocatedMax = max(c.allocatedMax, c.revisions.source.closable(last))
-	if c.canServe() && c.HoldsLease(now) {
+	switch {
+	case !c.canServe():
+	case c.HoldsLease(now):
 		c.close(last)
+	case c.confirmedAt() > c.closed.offeredAt:
+		c.close(c.closed.offered)
+		c.closed.offered, c.closed.offeredAt = last, now
 	}
 }
 

@@ -24,7 +24,8 @@ const (
 	// ReadLease relies on the leader lease, and so on clocks that drift less than
 	// timing.LessDrift allows.
 	ReadLease ReadMode = iota
-	// ReadQuorum asks a quorum for each batch of reads, and relies on no clock.
+	// ReadQuorum asks a quorum for each batch of reads, and relies on no clock. It is the default
+	// of a server (decision 70).
 	ReadQuorum
 )
 

@@ -147,7 +147,7 @@ func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool
 	switch {
 	case !i.on:
 		return false
-	case i.role.leader && (i.mustProbe(now) || i.askedAt >= i.tickedAt && i.isPending()):
+	case i.role.leader && (i.mustProbe(now) || i.hasWaitingRequest()):
 		i.use(now)
 		return false
 	case i.role.leader && (!i.hearsQuorum(now) && !i.role.crowded || i.decisions.isOld(now)),
@@ -168,6 +168,12 @@ func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool
 		i.closing.tick(now, out)
 	}
 	return true
+}
+
+// hasWaitingRequest reports whether a leader needs ticks for a request: to time it out, or to
+// repeat the heartbeats that confirm a read.
+func (i *Idling) hasWaitingRequest() bool {
+	return i.askedAt >= i.tickedAt && i.isPending() || len(i.closing.reads.unconfirmed) > 0
 }
 
 // probeFactor times IdleAfter is how long a shard is idle at a time while a follower is

@@ -15,7 +15,7 @@ import (
 //   - A leader becomes idle as soon as its followers can have agreed.
 //   - It stays idle if it loses its lease, and goes on sending to silent followers. So a
 //     node that has stalled needs no elections. Without the lease it asks a quorum for each
-//     read, which makes it active.
+//     read, and becomes active if that does not answer.
 //   - Replicas that need an election take turns. Raft is safe whenever it is ticked.
 
 // SetCrowded reports whether the replica's worker is crowded.

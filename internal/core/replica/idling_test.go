@@ -13,9 +13,14 @@ import (
 // idleCluster returns a shard on three nodes that is idle on the first, which leads.
 func idleCluster(t *testing.T) *cluster {
 	t.Helper()
+	return idleClusterIn(t, ReadLease)
+}
+
+func idleClusterIn(t *testing.T, mode ReadMode) *cluster {
+	t.Helper()
 	bounds := DefaultBounds()
 	bounds.Counts.BlockKeys = 0 // nobody calls CountKeys here
-	c := newCluster(t, 3, bounds, ReadLease)
+	c := newCluster(t, 3, bounds, mode)
 	c.node(1).input(func(r *Replica, _ *Output) { r.Campaign() })
 	c.settle()
 	leader := c.node(1).replica
@@ -180,5 +185,26 @@ func TestLaggingFollowerIsNotIdle(t *testing.T) {
 	h.Index, h.Closed = h.Index+1, 1000
 	if follower.Idling().Receive(c.now, 1, &h) || follower.Closed() == h.Closed {
 		t.Errorf("it takes the heartbeat, and has closed %v", follower.Closed())
+	}
+}
+
+// A read by quorum costs one round of heartbeats, and the shard stays idle. If that round is lost,
+// the leader becomes active to repeat it.
+func TestQuorumReadLeavesShardIdle(t *testing.T) {
+	c := idleClusterIn(t, ReadQuorum)
+	defer c.close()
+	leader := c.node(1).replica
+	read := func(r *Replica, out *Output) {
+		r.Confirm(c.now, Origin{Node: 9, ID: 1}, &wire.Response{Code: wire.CodeRetry}, out)
+	}
+	c.node(1).input(read)
+	c.settle()
+	if leader.reads.pending() || !leader.Idling().Tick(c.now, 0, new(Output)) || !c.heartbeat(2) {
+		t.Fatal("the read is not answered, or the shard is active after it")
+	}
+	read(leader, new(Output))
+	leader.Ready(c.now, new(Output))
+	if leader.Idling().Tick(c.now, 0, new(Output)) {
+		t.Error("the leader stays idle although no quorum has answered")
 	}
 }

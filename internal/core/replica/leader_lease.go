@@ -102,6 +102,17 @@ func (g *group) afterQuorum(span wire.Instant) wire.Instant {
 	if g.leaderLease.disabled {
 		return 0
 	}
+	switch sent := g.confirmedAt(); sent {
+	case 0, math.MaxInt64:
+		return sent
+	default:
+		return sent + timing.LessDrift(span)
+	}
+}
+
+// confirmedAt returns the send time of the last heartbeat that a quorum has answered, or 0. No
+// other replica had been elected by then, whatever the clocks have done since.
+func (g *group) confirmedAt() wire.Instant {
 	voters := g.state.desc.Voters()
 	if voters == 1 {
 		return math.MaxInt64
@@ -115,17 +126,14 @@ func (g *group) afterQuorum(span wire.Instant) wire.Instant {
 	slices.Sort(stamps)
 	// Besides the leader a quorum needs voters/2 others: take those with the newest
 	// times.
-	oldest := stamps[len(stamps)-voters/2]
-	if oldest == 0 {
-		return 0
-	}
-	return oldest + timing.LessDrift(span)
+	return stamps[len(stamps)-voters/2]
 }
 
 // HoldsLease reports whether no other replica can lead at now, if clocks drift no more
-// than allowed. With ReadQuorum it returns false.
+// than allowed. With ReadQuorum only a sole voter holds the lease, since that needs no clock.
 func (g *group) HoldsLease(now wire.Instant) bool {
-	return g.role.serving && g.cfg.ReadMode == ReadLease && now < g.leaseEnd()
+	mayHold := g.cfg.ReadMode == ReadLease || g.state.desc.Voters() == 1
+	return g.role.serving && mayHold && now < g.leaseEnd()
 }
 
 // HearsLeader reports whether this replica leads, or has had a heartbeat lately.

@@ -57,11 +57,12 @@ func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 	return true
 }
 
-// isWork reports whether a message of Raft is more than a regular heartbeat.
+// isWork reports whether a message of Raft ends the idling of its sender. Those that confirm a
+// read do not: Idling.Tick ends it if they get no answer.
 func isWork(m *raftpb.Message) bool {
 	switch m.GetType() {
-	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp:
-		return len(m.GetContext()) > 0
+	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
+		return false
 	}
 	return true
 }

@@ -33,6 +33,9 @@ type sentBundle struct {
 	partial bool
 	// closed is closed in all of the shards.
 	closed kv.Revision
+	// offered was allocated before the heartbeat of the time offeredAt was sent.
+	offered   kv.Revision
+	offeredAt wire.Instant
 }
 
 // bundleFollower has the answers of a node, in which each of its workers speaks for some
@@ -97,8 +100,8 @@ func (s *sentBundles) add(now wire.Instant, b *sentBundle) {
 }
 
 // tick sends the heartbeats of all bundles. A bundle ends if a follower is late, so the
-// leaders of the others all hold their leases, and can close allocated. The oldest
-// partial one ends too: its leaders then try to reach their silent followers.
+// leaders of the others all hold their leases. The oldest partial one ends too: its
+// leaders then try to reach their silent followers.
 func (s *sentBundles) tick(now wire.Instant, allocated kv.Revision) {
 	cfg := s.idle.cfg
 	if i := slices.IndexFunc(s.all, func(b *sentBundle) bool { return b.partial }); i >= 0 {
@@ -109,15 +112,25 @@ func (s *sentBundles) tick(now wire.Instant, allocated kv.Revision) {
 			s.end(b)
 			return true
 		}
-		if cfg.ReadMode == replica.ReadLease {
-			b.closed = max(b.closed, allocated)
-		}
+		b.close(now, allocated, cfg.ReadMode)
 		for _, f := range b.followers {
 			to := s.idle.to(now, f.node)
 			to.Bundles = append(to.Bundles, wire.Bundle{ID: b.id, Closed: b.closed})
 		}
 		return false
 	})
+}
+
+// close does what replica.Closing.ObserveAllocated would do for each leader.
+func (b *sentBundle) close(now wire.Instant, allocated kv.Revision, mode replica.ReadMode) {
+	isSilent := func(f bundleFollower) bool { return f.acked < b.offeredAt }
+	switch {
+	case mode == replica.ReadLease:
+		b.closed = max(b.closed, allocated)
+	case !slices.ContainsFunc(b.followers, isSilent):
+		b.closed = max(b.closed, b.offered)
+		b.offered, b.offeredAt = allocated, now
+	}
 }
 
 // isLate reports whether a follower has taken no heartbeat yet, or none for so long that the

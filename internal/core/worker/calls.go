@@ -65,7 +65,6 @@ type allCalls struct {
 	revisions *Revisions
 	replicas  *Replicas
 	system    *systemMonitor
-	closes    *closeRequests
 	sequencer sequencer
 	// list has the calls in the order of their arrival. Answered ones are removed by
 	// the next tick.

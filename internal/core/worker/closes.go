@@ -1,9 +1,6 @@
 package worker
 
 import (
-	"time"
-
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -21,36 +18,6 @@ type closeRequests struct {
 	rpc      *shardrpc.Client
 	// calls has the last request for each shard.
 	calls map[kv.ShardID]*shardrpc.Call
-	lags  map[kv.ShardID]lag
-	// stuckUntil is until when shards that lag are not expected to catch up by themselves.
-	stuckUntil wire.Instant
-}
-
-// lag says that a shard had not closed a revision at a time, although another one had.
-type lag struct {
-	rev kv.Revision
-	at  wire.Instant
-}
-
-// lagPause is the time between two looks at a shard that lags. Heartbeats bring it up sooner.
-const lagPause = wire.Instant(time.Second)
-
-// noteLag is called if a serializable range finds a shard behind another. A leader closes only on
-// request while it, or the oracle, has no lease: with ReadQuorum, or after a transfer that failed.
-// So a shard that does not catch up is asked to, for later reads. For a while others are then asked
-// at first sight: splits may bring new ones all the time.
-func (c *closeRequests) noteLag(now wire.Instant, shard kv.ShardID, closed, highest kv.Revision) {
-	last := c.lags[shard]
-	if last.rev != 0 && now < last.at+lagPause {
-		return
-	}
-	c.lags[shard] = lag{highest, now}
-	if closed < last.rev {
-		c.stuckUntil = now + 2*lagPause
-	}
-	if now < c.stuckUntil || c.replicas.cfg.ReadMode == replica.ReadQuorum {
-		c.ask(now, shard, highest)
-	}
 }
 
 // send sends the necessary requests.

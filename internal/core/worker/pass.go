@@ -162,7 +162,7 @@ func (w *Worker) deliver(now wire.Instant) bool {
 		}
 		// Not those of a single shard that numbers itself: a recovery may take them back.
 		if alarms := a.Response.Alarms; alarms != nil && w.rpc.Map().Oracle() == kv.SystemShard {
-			alarms.Allocated = w.control.LastAllocated(now)
+			alarms.Allocated = w.control.LastAllocated()
 		}
 		w.effects.send(a.Node, wire.Message{Response: &a.Response})
 	}
@@ -187,7 +187,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	for _, s := range w.out.Sends {
 		m := s.Message.Raft
 		if m != nil && m.Shard == oracle && m.Msg.GetType() == raftpb.MsgHeartbeat {
-			m.Allocated = w.control.LastAllocated(now)
+			m.Allocated = w.control.LastAllocated()
 		}
 		w.effects.Sends = append(w.effects.Sends, s)
 	}

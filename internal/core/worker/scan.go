@@ -136,16 +136,13 @@ func (cs *calls) rereadAtLowest(now wire.Instant, c *call) bool {
 	if !c.req.Range.Serializable {
 		return false
 	}
-	lowest, highest := kv.RevisionMax, kv.Revision(0)
+	lowest := kv.RevisionMax
 	for _, part := range p.parts {
-		lowest, highest = min(lowest, part.Revision), max(highest, part.Revision)
+		lowest = min(lowest, part.Revision)
 	}
 	asked := false
 	c.at = lowest
 	for i, part := range p.parts {
-		if part.Revision < highest {
-			cs.closes.noteLag(now, p.shards[i].ID, part.Revision, highest)
-		}
 		if part.Revision != lowest {
 			cs.scanShard(now, c, i)
 			asked = true

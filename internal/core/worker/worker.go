@@ -123,9 +123,7 @@ func (w *Worker) connect(now wire.Instant) {
 	}
 	w.closes = closeRequests{
 		replicas: &w.replicas, rpc: w.rpc, calls: map[kv.ShardID]*shardrpc.Call{},
-		lags: map[kv.ShardID]lag{},
 	}
-	w.calls.closes = &w.closes
 	w.system = systemMonitor{replicas: &w.replicas, calls: &w.calls}
 	w.tenants = tenants{
 		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle,
@@ -187,7 +185,7 @@ func (w *Worker) SystemState() SystemState { return w.system.published }
 // Tick is called at a fixed interval.
 func (w *Worker) Tick(now wire.Instant) {
 	w.replicas.tick(now)
-	w.publishAllocated(now, w.control.LastAllocated(now))
+	w.publishAllocated(now, w.control.LastAllocated())
 	w.control.Tick(now)
 	w.tenants.tick(now)
 	w.system.poll(now)

@@ -112,7 +112,7 @@ type Config struct {
 	Timers timing.Settings
 
 	// Requests.
-	ReadMode                   string // lease or quorum
+	ReadMode                   string // quorum or lease
 	RequestTimeout             time.Duration
 	RequestBytesMax, TxnOpsMax int
 	StopWait                   time.Duration
@@ -169,7 +169,7 @@ func Default() Config {
 		BackupKeep:            7 * 24 * time.Hour,
 		SlowRequest:           slowRequestDefault,
 		Tracing:               tracing.Config{Address: "localhost:4317", ServiceName: "miruvor"},
-		ReadMode:              "lease",
+		ReadMode:              "quorum",
 		RequestTimeout:        timing.RequestTimeoutDefault,
 		RequestBytesMax:       kv.DefaultLimits.RequestBytesMax,
 		TxnOpsMax:             kv.DefaultLimits.OpsMax,

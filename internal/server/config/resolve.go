@@ -129,14 +129,14 @@ func (r *resolver) node() node.Config {
 		Durability: node.Durability(r.Durability), Engine: storage.Name(r.StorageEngine),
 		QuotaBytes: r.QuotaBytes, CacheBytes: r.CacheBytes,
 		AutoCompaction: r.autoCompaction(), Backups: r.backups(),
-		ReadMode: replica.ReadLease, RequestTimeout: r.RequestTimeout, Limits: kv.DefaultLimits,
+		ReadMode: replica.ReadQuorum, RequestTimeout: r.RequestTimeout, Limits: kv.DefaultLimits,
 		Zone: r.zone(), AvoidLeading: r.AvoidLeading, Timers: timing.New(r.Timers),
 		ReplaceAfter: r.ReplaceLostAfter, SnapshotRate: r.SnapshotRate,
 	}
 	n.Limits.RequestBytesMax, n.Limits.OpsMax = r.RequestBytesMax, r.TxnOpsMax
 	n.CompareInterval, n.CompareAtStart = r.CompareInterval, r.CompareAtStart
-	if r.ReadMode == "quorum" {
-		n.ReadMode = replica.ReadQuorum
+	if r.ReadMode == "lease" {
+		n.ReadMode = replica.ReadLease
 	}
 	if r.AutoSplit {
 		n.AutoSplitBytes, n.AutoSplitLoad = r.AutoSplitBytes, r.AutoSplitLoad

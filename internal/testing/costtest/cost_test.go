@@ -38,7 +38,8 @@ func TestCostOfRequests(t *testing.T) {
 		put := func() { must(client.Put(ctx, &pb.PutRequest{Key: key, Value: value})) }
 		get := func() { must(client.Range(ctx, &pb.RangeRequest{Key: key})) }
 		c.wantCost("a put", cost{445, 29_500, 8}, put)
-		c.wantCost("a get", cost{141, 11_800, 2}, get)
+		// Four of the messages are the quorum's round: by default no leader trusts its clock.
+		c.wantCost("a get", cost{230, 17_600, 6}, get)
 
 		events := must(pb.NewWatchClient(conn).Watch(ctx))
 		c.check(events.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{

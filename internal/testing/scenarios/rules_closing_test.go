@@ -16,7 +16,9 @@ var grown = setting{nodes: 5, splitAt: []string{"b", "c", "d"}}
 // Such a leader gets no heartbeats that tell the last revision. It closes that all the same, or a
 // serializable range over its shard would stay old as long as nobody writes there.
 func TestLeaderWithoutSystemShardCloses(t *testing.T) {
-	prove(t, grown, func(st *cluster) {
+	byQuorum := grown
+	byQuorum.mode = replica.ReadQuorum
+	prove(t, byQuorum, func(st *cluster) {
 		if st.leader(4).Replica(kv.SystemShard) != nil {
 			st.Failf("the leader has the system shard: this test shows nothing")
 		}
@@ -62,30 +64,29 @@ func TestOwnRevisionsStayWithTheirShard(t *testing.T) {
 	})
 }
 
-// Serializable ranges ask shards to close only if heartbeats don't do that, and only once a second.
-func TestRangesSeldomAskToClose(t *testing.T) {
-	const seconds = 3
-	for mode, most := range map[replica.ReadMode]int{
-		replica.ReadLease: 0, replica.ReadQuorum: (1 + seconds) * len(grown.splitAt),
-	} {
-		proveAlone(t, setting{splitAt: grown.splitAt, mode: mode}, func(st *cluster) {
-			h, closes, read := st.leader(1), 0, kv.Revision(0)
+// Heartbeats close the revisions of shards without writes, in both modes. So the first serializable
+// range after a pause has the last write, and no shard was asked to close.
+func TestHeartbeatsCloseQuietShards(t *testing.T) {
+	for _, mode := range []replica.ReadMode{replica.ReadLease, replica.ReadQuorum} {
+		set := many(60)
+		set.mode = mode
+		proveAlone(t, set, func(st *cluster) {
+			h, closes := st.leader(1), 0
 			st.Drop = func(m *sim.Message) bool {
 				if m.Request != nil && m.Request.Close != nil {
 					closes++
 				}
 				return false
 			}
-			first := h.put("a", "0")
-			for range 10 * seconds {
-				h.put("a", "1")
+			for _, pause := range []time.Duration{0, 10 * time.Second} { // active, then asleep
+				st.Wait(pause)
+				written := h.put("a", "1")
+				st.Wait(time.Second)
 				r := st.await(h.ask(worker.Request{Range: &kv.RangeRequest{Serializable: true}}))
-				st.must(r.Err)
-				read = r.Range.Revision
-				st.Wait(time.Second / 10)
-			}
-			if closes > most || read <= first+10 {
-				st.Failf("mode %v: %d requests to close, and it reads at %v", mode, closes, read)
+				if st.must(r.Err); closes > 0 || r.Range.Revision < written {
+					st.Failf("mode %v: %d requests to close, and it reads at %v, not %v", mode,
+						closes, r.Range.Revision, written)
+				}
 			}
 		})
 	}
