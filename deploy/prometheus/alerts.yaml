@@ -1,10 +1,55 @@
 # Alert rules for Prometheus. docs/reference/alerts.md says what to do about each.
-# The nodes of a cluster are those of one job.
+# The nodes of a cluster agree in the labels job, cluster and namespace, which may be missing, and in
+# the cluster_id that they report.
 groups:
   - name: miruvor
     rules:
+      # The nodes that answer, with the value 1. While one of a job reports no cluster_id, as during
+      # an upgrade from 0.4.0, none has that label.
+      - record: miruvor:node
+        expr: |
+          group by (job, cluster, namespace, instance, pod, cluster_id) (miruvor_cluster_info)
+            unless on (job, cluster, namespace) (
+              miruvor_shard_leading
+                unless on (job, cluster, namespace, instance) miruvor_cluster_info
+            )
+          or on (job, cluster, namespace, instance)
+            group by (job, cluster, namespace, instance, pod) ({__name__=~"miruvor_.+", le=""})
+
+      # The same, and the nodes that have answered before, for as long as Prometheus asks them.
+      - record: miruvor:node_known
+        expr: |
+          miruvor:node
+          or on (job, cluster, namespace, instance) (
+            last_over_time(miruvor:node_known[1d])
+              and on (job, cluster, namespace, instance) up == 0
+          )
+
+      # A node counts by its address or its pod, since a restore gives it another cluster_id. One
+      # that has no ID yet is no cluster by itself. The last part is for a cluster that Prometheus
+      # has never reached.
+      - alert: MiruvorClusterDown
+        expr: |
+          group by (job, cluster, namespace, cluster_id) (last_over_time(miruvor:node_known[1d]))
+          unless on (job, cluster, namespace, cluster_id) (
+            last_over_time(miruvor:node_known[1d])
+              and on (job, cluster, namespace, instance) miruvor:node
+            or last_over_time(miruvor:node_known{pod!=""}[1d])
+              and on (job, cluster, namespace, pod) miruvor:node
+            or last_over_time(miruvor:node_known{cluster_id=~"0*"}[1d])
+              and on (job, cluster, namespace) miruvor:node
+          )
+          or max by (job, cluster, namespace) (up{job=~".*miruvor.*"}) == 0
+            unless on (job, cluster, namespace) last_over_time(miruvor:node_known[1d])
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of the cluster answers"
+          runbook_url: docs/reference/alerts.md#miruvorclusterdown
+
       - alert: MiruvorNodeDown
-        expr: up == 0 and on (job) count by (job) (count_over_time(miruvor_storage_full[1d]))
+        expr: |
+          up == 0 and on (job, cluster, namespace) miruvor:node_known
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -12,7 +57,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvornodedown
 
       - alert: MiruvorShardWithoutLeader
-        expr: max by (job, shard) (miruvor_shard_leading) == 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, shard) (
+            miruvor_shard_leading
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -21,8 +70,14 @@ groups:
 
       - alert: MiruvorSurvivesNoFailure
         expr: |
-          max by (job) (miruvor_failures_survived) == 0
-          and max by (job) (miruvor_voting_members) > 1
+          max by (job, cluster, namespace, cluster_id) (
+            miruvor_failures_survived
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 0
+          and max by (job, cluster, namespace, cluster_id) (
+            miruvor_voting_members
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -30,7 +85,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvorsurvivesnofailure
 
       - alert: MiruvorNoSpace
-        expr: max by (job, node) (miruvor_alarm{kind="no_space"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node) (
+            miruvor_alarm{kind="no_space"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.node }} is full, and its shards refuse puts"
@@ -52,7 +111,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvordiskfillsup
 
       - alert: MiruvorTenantWithoutLeader
-        expr: max by (job, tenant) (miruvor_tenant_leading) == 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, tenant) (
+            miruvor_tenant_leading
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -60,7 +123,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvortenantwithoutleader
 
       - alert: MiruvorTenantNearQuota
-        expr: max by (job, tenant) (miruvor_tenant_bytes / miruvor_tenant_quota_bytes) > 0.85
+        expr: |
+          max by (job, cluster, namespace, cluster_id, tenant) (
+            (miruvor_tenant_bytes / miruvor_tenant_quota_bytes)
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0.85
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -68,7 +135,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvortenantnearquota
 
       - alert: MiruvorTenantNoSpace
-        expr: max by (job, tenant) (miruvor_tenant_no_space) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, tenant) (
+            miruvor_tenant_no_space
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -76,7 +147,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvortenantnospace
 
       - alert: MiruvorDamagedData
-        expr: max by (job, node) (miruvor_findings{kind="file_damaged"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node) (
+            miruvor_findings{kind="file_damaged"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.node }} has a damaged file"
@@ -109,7 +184,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvornodesdisconnected
 
       - alert: MiruvorManyElections
-        expr: max by (job, shard) (increase(miruvor_raft_term[15m])) > 5
+        expr: |
+          max by (job, cluster, namespace, cluster_id, shard) (
+            increase(miruvor_raft_term[15m])
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 5
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} changes its leader again and again"
@@ -117,8 +196,13 @@ groups:
 
       - alert: MiruvorOverloaded
         expr: |
-          sum by (job, instance) (rate(miruvor_admission_refused_requests_total[5m])) > 1
-            or max by (job, node) (miruvor_findings{kind=~"shard_saturated|link_saturated"}) > 0
+          sum by (job, cluster, namespace, instance) (
+            rate(miruvor_admission_refused_requests_total[5m])
+          ) > 1
+          or max by (job, cluster, namespace, cluster_id, node) (
+            miruvor_findings{kind=~"shard_saturated|link_saturated"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -137,8 +221,10 @@ groups:
 
       - alert: MiruvorFollowerLags
         expr: |
-          max by (job) (miruvor_follow_lag_seconds) > 10
-            or max by (job) (miruvor_follow_state{state="copying"})
+          max by (job, cluster, namespace, cluster_id) (
+            (miruvor_follow_lag_seconds > 10 or miruvor_follow_state{state="copying"})
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -147,9 +233,18 @@ groups:
 
       - alert: MiruvorStandbyNotPromotable
         expr: |
-          min by (job) (miruvor_follow_promotable) == 0
-            or min by (job, tenant) (miruvor_tenant_follow_promotable) == 0
-              unless on (job) miruvor_follow_promotable
+          min by (job, cluster, namespace, cluster_id) (
+            miruvor_follow_promotable
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 0
+          or min by (job, cluster, namespace, cluster_id, tenant) (
+            miruvor_tenant_follow_promotable
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 0
+          unless on (job, cluster, namespace, cluster_id) (
+            miruvor_follow_promotable
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -158,11 +253,12 @@ groups:
 
       - alert: MiruvorOldSourceInUse
         expr: |
-          max by (job, tenant) (
-            miruvor_follow_source_fence{state=~"writable|denied"}
+          max by (job, cluster, namespace, cluster_id, tenant) (
+            (miruvor_follow_source_fence{state=~"writable|denied"}
               or miruvor_tenant_follow_source_fence{state=~"writable|denied"}
               or miruvor_follow_source_renewed_leases > 0
-              or miruvor_tenant_follow_source_renewed_leases > 0
+              or miruvor_tenant_follow_source_renewed_leases > 0)
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
           )
         labels: {severity: critical}
         annotations:
@@ -170,7 +266,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvoroldsourceinuse
 
       - alert: MiruvorTwoPrimaries
-        expr: max by (job) (miruvor_follow_in_doubt) == 1
+        expr: |
+          max by (job, cluster, namespace, cluster_id) (
+            miruvor_follow_in_doubt
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -179,8 +279,13 @@ groups:
 
       - alert: MiruvorBackupMissing
         expr: |
-          time() - max by (job) (miruvor_backup_time_seconds)
-            > 2 * max by (job) (miruvor_backup_interval_seconds)
+          time() - max by (job, cluster, namespace, cluster_id) (
+            miruvor_backup_time_seconds
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 2 * max by (job, cluster, namespace, cluster_id) (
+            miruvor_backup_interval_seconds
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          )
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -188,7 +293,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvorbackupmissing
 
       - alert: MiruvorNodeHangs
-        expr: max by (job, node, kind) (miruvor_findings{kind=~"disk_hung|worker_stuck"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node, kind) (
+            miruvor_findings{kind=~"disk_hung|worker_stuck"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -197,8 +306,9 @@ groups:
 
       - alert: MiruvorNodeUnstable
         expr: |
-          max by (job, node, kind) (
+          max by (job, cluster, namespace, cluster_id, node, kind) (
             miruvor_findings{kind=~"node_restarting|node_starved|node_silent|disk_slow|replica_lags"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
           ) > 0
         for: 5m
         labels: {severity: warning}
@@ -207,7 +317,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvornodeunstable
 
       - alert: MiruvorBadLink
-        expr: max by (job, node, kind) (miruvor_findings{kind=~"link_.*"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node, kind) (
+            miruvor_findings{kind=~"link_.*"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -215,7 +329,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvorbadlink
 
       - alert: MiruvorWrongClock
-        expr: max by (job, node, kind) (miruvor_findings{kind=~"clock_wrong|clocks_differ"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node, kind) (
+            miruvor_findings{kind=~"clock_wrong|clocks_differ"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -223,7 +341,11 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvorwrongclock
 
       - alert: MiruvorBackupFails
-        expr: max by (job, node, kind) (miruvor_findings{kind=~"backup_stuck|backup_failing"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node, kind) (
+            miruvor_findings{kind=~"backup_stuck|backup_failing"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -232,9 +354,10 @@ groups:
 
       - alert: MiruvorReplicasDiffer
         expr: |
-          max by (job) (
-            miruvor_findings{kind=~"replica_differs|replicas_disagree|histories_mixed"}
-              or miruvor_replicas_set_aside
+          max by (job, cluster, namespace, cluster_id) (
+            (miruvor_findings{kind=~"replica_differs|replicas_disagree|histories_mixed"}
+              or miruvor_replicas_set_aside)
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
           ) > 0
         labels: {severity: critical}
         annotations:
@@ -242,9 +365,34 @@ groups:
           runbook_url: docs/reference/alerts.md#miruvorreplicasdiffer
 
       - alert: MiruvorComparisonOverdue
-        expr: max by (job, node, kind) (miruvor_findings{kind="comparison_overdue"}) > 0
+        expr: |
+          max by (job, cluster, namespace, cluster_id, node, kind) (
+            miruvor_findings{kind="comparison_overdue"}
+              * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
+          ) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The replicas of node {{ $labels.node }} are not compared with the others"
           runbook_url: docs/reference/alerts.md#miruvorcomparisonoverdue
+
+      # A short-lived certificate is due only in the last quarter of its life.
+      - alert: MiruvorCertificateDue
+        expr: |
+          miruvor_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+            unless miruvor_tls_certificate_due == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} is due for renewal"
+          runbook_url: docs/reference/alerts.md#miruvorcertificatedue
+
+      - alert: MiruvorCertificateExpires
+        expr: |
+          miruvor_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+            unless miruvor_tls_certificate_due == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has expired, or will within two days"
+          runbook_url: docs/reference/alerts.md#miruvorcertificateexpires

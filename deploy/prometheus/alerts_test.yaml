@@ -198,3 +198,122 @@ tests:
             exp_annotations:
               summary: "Tenant a refuses puts: it or a node of it is full"
               runbook_url: docs/reference/alerts.md#miruvortenantnospace
+
+  - name: two releases of one name
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_shard_leading{job="kv",namespace="prod",instance="n",shard="1"}', values: "0x30"}
+      - {series: 'miruvor_shard_leading{job="kv",namespace="staging",instance="n",shard="1"}', values: "1x30"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 20m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorShardWithoutLeader",severity="critical",job="kv",namespace="prod",shard="1"}'
+            value: 1
+
+  - name: two clusters in one job
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_cluster_info{job="kv",instance="a",cluster_id="1"}', values: "1x30"}
+      - {series: 'miruvor_cluster_info{job="kv",instance="b",cluster_id="2"}', values: "1x30"}
+      - {series: 'miruvor_shard_leading{job="kv",instance="a",shard="1"}', values: "0x30"}
+      - {series: 'miruvor_shard_leading{job="kv",instance="b",shard="1"}', values: "1x30"}
+      - {series: 'miruvor_backup_time_seconds{job="kv",instance="a"}', values: "0+60x30"}
+      - {series: 'miruvor_backup_time_seconds{job="kv",instance="b"}', values: "0x30"}
+      - {series: 'miruvor_backup_interval_seconds{job="kv",instance="a"}', values: "60x30"}
+      - {series: 'miruvor_backup_interval_seconds{job="kv",instance="b"}', values: "60x30"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorShardWithoutLeader",severity="critical",job="kv",cluster_id="1",shard="1"}'
+            value: 1
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorBackupMissing",severity="warning",job="kv",cluster_id="2"}'
+            value: 1
+
+  - name: an upgrade in which the leader is the last to report its cluster
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_cluster_info{job="kv",instance="a",cluster_id="1"}', values: "_x5 1x25"}
+      - {series: 'miruvor_cluster_info{job="kv",instance="b",cluster_id="1"}', values: "_x20 1x10"}
+      - {series: 'miruvor_shard_leading{job="kv",instance="a",shard="1"}', values: "0x30"}
+      - {series: 'miruvor_shard_leading{job="kv",instance="b",shard="1"}', values: "1x30"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 15m
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 28m
+
+  - name: one of two clusters in a job is down for over a day
+    interval: 5m
+    input_series:
+      - {series: 'miruvor_cluster_info{job="kv",instance="a",cluster_id="1"}', values: "1 stale"}
+      - {series: 'miruvor_cluster_info{job="kv",instance="b",cluster_id="2"}', values: "1x300"}
+      - {series: 'up{job="kv",instance="a"}', values: "1 0x300"}
+      - {series: 'up{job="kv",instance="b"}', values: "1x300"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorClusterDown",severity="critical",job="kv",cluster_id="1"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 25h
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorClusterDown",severity="critical",job="kv",cluster_id="1"}'
+            value: 1
+
+  - name: the pods vanish, and return with other addresses after a restore
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_cluster_info{job="kv",namespace="prod",pod="p",instance="a",cluster_id="1"}', values: "1x5 stale"}
+      - {series: 'miruvor_cluster_info{job="kv",namespace="prod",pod="p",instance="b",cluster_id="2"}', values: "_x20 1x10"}
+      - {series: 'miruvor_cluster_info{job="kv",namespace="staging",pod="p",instance="c",cluster_id="3"}', values: "1x30"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorClusterDown",severity="critical",job="kv",namespace="prod",cluster_id="1"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 25m
+
+  - name: Prometheus has never reached the cluster
+    interval: 1m
+    input_series:
+      - {series: 'up{job="miruvor",instance="a"}', values: "0x10"}
+      - {series: 'up{job="other",instance="b"}', values: "0x10"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorClusterDown",severity="critical",job="miruvor"}'
+            value: 1
+
+  - name: certificates
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_tls_certificate_expiry_timestamp_seconds{job="kv",instance="a"}', values: "1000000x20"}
+      - {series: 'miruvor_tls_certificate_due{job="kv",instance="a"}', values: "1x20"}
+      - {series: 'miruvor_tls_certificate_expiry_timestamp_seconds{job="kv",instance="b"}', values: "86400x20"}
+      - {series: 'miruvor_tls_certificate_due{job="kv",instance="b"}', values: "0x20"}
+      - {series: 'miruvor_tls_certificate_expiry_timestamp_seconds{job="kv",instance="c"}', values: "0x20"}
+      - {series: 'miruvor_tls_certificate_due{job="kv",instance="c"}', values: "1x20"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="MiruvorNodeDown"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorCertificateDue",severity="warning",job="kv",instance="a"}'
+            value: 1
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorCertificateDue",severity="warning",job="kv",instance="c"}'
+            value: 1
+          - labels: 'ALERTS{alertstate="firing",alertname="MiruvorCertificateExpires",severity="critical",job="kv",instance="c"}'
+            value: 1
+
+  - name: a node fails before it knows its cluster
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_cluster_info{job="kv",instance="a",cluster_id="1"}', values: "1x20"}
+      - {series: 'miruvor_storage_full{job="kv",instance="b"}', values: "0x5 stale"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: MiruvorClusterDown}

@@ -57,6 +57,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	default:
 	}
 	out := sink{ch}
+	out.put(clusterInfo, 1, c.n.Standing().Cluster.String())
 	out.findings(c.n)
 	out.comparisons(c.n.comparer)
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)

@@ -35,6 +35,8 @@ func describe(name, help string, labels ...string) metric {
 }
 
 var (
+	clusterInfo = declare("cluster_info",
+		"1, with the ID of the node's cluster in hexadecimal.", "cluster_id")
 	failuresSurvived = declare("failures_survived",
 		"How many more nodes may fail, whichever they are, while all shards keep a majority.")
 	findingCount = declare("findings",

@@ -309,9 +309,11 @@ func TestMetrics(t *testing.T) {
 	authorityEnd := p.source(p.ca).Latest().Cert.Leaf.NotAfter
 	const expiry = "miruvor_tls_certificate_expiry_timestamp_seconds "
 	want := map[string]float64{
-		expiry + "authority client":                   float64(authorityEnd.Unix()),
-		expiry + "own client":                         float64(set.Cert.Leaf.NotAfter.Unix()),
-		"miruvor_tls_handshake_failures_total client": 1,
+		expiry + "authority client":                    float64(authorityEnd.Unix()),
+		expiry + "own client":                          float64(set.Cert.Leaf.NotAfter.Unix()),
+		"miruvor_tls_handshake_failures_total client":  1,
+		"miruvor_tls_certificate_due authority client": 1,
+		"miruvor_tls_certificate_due own client":       0,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)

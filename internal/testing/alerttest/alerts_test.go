@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -61,6 +62,7 @@ func TestAlertsFire(t *testing.T) {
 var trials = map[string]func(trial){
 	"outage": outage, "disk": badDisk, "link": badLink, "crashes": crashes, "full": full,
 	"overload": overload, "standby": standby, "leases": stuckLeases, "data": badData,
+	"certificate": oldCertificate,
 }
 
 func outage(t trial) {
@@ -78,6 +80,18 @@ func outage(t trial) {
 	stop()
 	c.nodes[1].Kill()
 	c.fires("ShardWithoutLeader", "TenantWithoutLeader")
+}
+
+// oldCertificate lets the certificate of the only node expire, and then kills that node.
+func oldCertificate(t trial) {
+	dir := t.TempDir()
+	files := certs.Files{Cert: filepath.Join(dir, "crt"), Key: filepath.Join(dir, "key")}
+	request := certs.Request{Name: "n1", Hosts: []string{"127.0.0.1"}, Lifetime: time.Second}
+	must(0, certs.Make(files, nil, request))
+	c := t.cluster(1, "--cert-file", files.Cert, "--key-file", files.Key)
+	c.fires("CertificateDue", "CertificateExpires")
+	c.nodes[0].Kill()
+	c.fires("ClusterDown")
 }
 
 func badDisk(t trial) {

@@ -90,7 +90,10 @@ func (o *observation) at(series string, minute int) (value float64, exists bool)
 	return value, exists
 }
 
-var cumulative = regexp.MustCompile(`^\w+_(total|bucket|term)\{`)
+var (
+	cumulative = regexp.MustCompile(`^\w+_(total|bucket|term)\{`)
+	unixTime   = regexp.MustCompile(`^\w+_time(stamp)?_seconds\{`)
+)
 
 func TestSeriesGoOnAsTheyMoved(t *testing.T) {
 	o := observation{took: time.Minute, scrapes: []scrape{
@@ -125,7 +128,7 @@ func (c *cluster) observe(rules string) (input []object) {
 		format := func(value float64, exists bool) string {
 			if !exists {
 				return "stale"
-			} else if strings.Contains(series, "_time_seconds{") { // promtool begins in 1970
+			} else if unixTime.MatchString(series) { // promtool begins in 1970
 				value -= float64(began.Unix())
 			}
 			return strconv.FormatFloat(value, 'f', -1, 64)
@@ -159,8 +162,8 @@ func (c *cluster) awaitAlerts(pattern string, alerts []string) {
 		c.tried.Store(name, true)
 		want = append(want, object{"labels": `{alertname="Miruvor` + name + `"}`, "value": 1})
 	}
-	// promtool is much faster without the other rules.
-	chosen := inRules(`(?s)^(.*?rules:\n)`)[0] +
+	// promtool is much faster without the other alerts.
+	chosen := inRules(`(?s)^(.*?\n) +- alert:`)[0] +
 		strings.Join(inRules(`( +- alert: Miruvor(?:`+pattern+`)\n(?:.+\n)+)`), "")
 	checks := []object{{
 		"expr": `group by (alertname) (ALERTS{alertstate="firing"})`, "exp_samples": want,
