@@ -116,7 +116,7 @@ settings: {quota-backend-bytes: 8589934592, max-txn-ops: 1000000, pprof: true, s
 labels: {team: 7}
 annotations: {checked: true, share: 0.5, "on": "off"}
 nodeSelector: {ssd: true}
-service: {type: LoadBalancer, annotations: {internal: true}}
+service: {type: LoadBalancer, allowPlaintext: true, annotations: {internal: true}}
 `
 	if err := os.WriteFile(file, []byte(values), 0o600); err != nil {
 		t.Fatal(err)

@@ -69,11 +69,26 @@ func TestTheChartNeedsZoneLabels(t *testing.T) {
 	render(t, "--kube-version=v1.35.0-gke.1", "--set=replicas=5")
 	render(t, "--kube-version=1.34.0", "--set=replicas=5,settings.replicas=5")
 	render(t, "--kube-version=1.34.0", "--set=replicas=5,spread.skipZoneCheck=true")
-	out, err := exec.Command("helm", "template", chartDir, "--kube-version=1.34.0",
-		"--set=replicas=5").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "do not know their zone") {
-		t.Errorf("%v\n%s", err, out)
+	refuses(t, "do not know their zone", "--kube-version=1.34.0", "--set=replicas=5")
+}
+
+// refuses checks that Helm fails on the chart, with a part of the message.
+func refuses(t *testing.T, message string, flags ...string) {
+	t.Helper()
+	args := append([]string{"template", "miruvor", chartDir, "--namespace", "db"}, flags...)
+	out, err := exec.Command(require(t, "helm"), args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), message) {
+		t.Errorf("%v: %v\n%s", flags, err, out)
 	}
+}
+
+func TestTheChartRefusesUnsafeValues(t *testing.T) {
+	render(t, "--set=service.type=NodePort,tls.secret=certs")
+	refuses(t, "set tls.secret", "--set=service.type=NodePort")
+	refuses(t, "follow.userSecret", "--set=settings.follow-user=root:pw")
+	refuses(t, "3 nodes have founded", "--set=initialReplicas=1", "--is-upgrade",
+		"--dry-run=server", "--disable-openapi-validation",
+		"--kubeconfig", fakeKubernetes(t, 3, 3, "new"))
 }
 
 // TestTheChartLooksAtTheRelease upgrades to three pods.
@@ -138,7 +153,8 @@ func fakeKubernetes(t *testing.T, pods, ready int, state string) string {
 		"/api/v1/namespaces/db/configmaps/miruvor-state": fmt.Sprintf(
 			`{"apiVersion":"v1","kind":"ConfigMap","data":{"state":%q}}`, state),
 		"/apis/apps/v1/namespaces/db/statefulsets/miruvor": fmt.Sprintf(
-			`{"apiVersion":"apps/v1","kind":"StatefulSet","spec":{"replicas":%d},`+
+			`{"apiVersion":"apps/v1","kind":"StatefulSet","spec":{"replicas":%d,"template":`+
+				`{"spec":{"containers":[{"args":["--initial-cluster=a=a,b=b,c=c"]}]}}},`+
 				`"status":{"readyReplicas":%d}}`, pods, ready),
 		"/api/v1": `{"resources":[{"name":"configmaps","kind":"ConfigMap","namespaced":true},` +
 			`{"name":"services","kind":"Service","namespaced":true}]}`,

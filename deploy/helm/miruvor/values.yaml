@@ -2,7 +2,7 @@
 # the cluster before their pods are deleted. kubectl scale does not.
 replicas: 3
 
-# Nodes that create the cluster. Never change it afterwards.
+# Nodes that create the cluster. helm upgrade refuses to change it.
 initialReplicas: 3
 
 # With existing, a pod with a new volume never founds a cluster. helm upgrade sets that by itself
@@ -94,9 +94,10 @@ spread:
   skipZoneCheck: false
 
 # The service for clients. LoadBalancer and NodePort let clients outside the Kubernetes
-# cluster in: set tls.secret first.
+# cluster in, so they need tls.secret or allowPlaintext.
 service:
   type: ClusterIP
+  allowPlaintext: false
   annotations: {}
 
 networkPolicy:
