@@ -1,5 +1,5 @@
 # Settings of this node. man miruvor-start has all of them, and
-#   miruvor config check /etc/miruvor.yaml
+#   sudo miruvor config check /etc/miruvor.yaml
 # says whether this file is right. Afterwards: systemctl restart miruvor
 
 name: n1

@@ -43,7 +43,10 @@ func (r *release) archive(b binary) ([]byte, error) {
 	if b.os == "linux" {
 		files = append(files,
 			file{path: "systemd/miruvor.service", data: r.assets["systemd/miruvor.service"]},
-			file{path: "systemd/miruvor.yaml", data: r.assets["package/miruvor.yaml"]})
+			file{
+				path: "systemd/miruvor.yaml", data: r.assets["package/miruvor.yaml"],
+				mode: settingsMode,
+			})
 	}
 	dir := fmt.Sprintf("miruvor_%s_%s_%s/", r.version, b.os, b.arch)
 	return zipped(tarOf(files, dir, r.time))

@@ -14,13 +14,20 @@ const (
 	homepage = "https://github.com/miruvor/miruvor"
 )
 
+// settingsMode hides the settings, which may have a password. postinstall gives the file to the
+// node's group.
+const settingsMode = 0o640
+
 // installed are the files of a package for Linux. zsh is where the system has the completions
 // of packages for that shell.
 func (r *release) installed(b binary, zsh string) []file {
 	files := []file{
 		{path: "usr/bin/miruvor", data: b.data, mode: 0o755},
 		{path: "usr/lib/systemd/system/miruvor.service", data: r.assets["systemd/miruvor.service"]},
-		{path: "etc/miruvor.yaml", data: r.assets["package/miruvor.yaml"], isConfig: true},
+		{
+			path: "etc/miruvor.yaml", data: r.assets["package/miruvor.yaml"], mode: settingsMode,
+			isConfig: true,
+		},
 	}
 	for _, f := range r.common {
 		for from, to := range map[string]string{

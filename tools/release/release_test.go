@@ -10,8 +10,10 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -172,6 +174,7 @@ func TestPackagesAreReadable(t *testing.T) {
 	}{
 		{[]string{"sha256sum", "--check", "SHA256SUMS"}, "miruvor_1.2.3~dev_amd64.deb: OK"},
 		{[]string{"dpkg-deb", "--contents", "miruvor_1.2.3~dev_amd64.deb"}, "./usr/bin/miruvor"},
+		{[]string{"dpkg-deb", "--contents", "miruvor_1.2.3~dev_amd64.deb"}, "-rw-r----- "},
 		{[]string{"dpkg-deb", "--info", "miruvor_1.2.3~dev_amd64.deb"}, "Version: 1.2.3~dev"},
 		{
 			[]string{"rpm", "-qp", "--configfiles", "miruvor-1.2.3~dev-1.x86_64.rpm"},
@@ -186,5 +189,23 @@ func TestPackagesAreReadable(t *testing.T) {
 				t.Errorf("%v: %v\n%s", test.command, err, out)
 			}
 		})
+	}
+}
+
+// TestWorkflowsUseThePatchedGo: given go.mod, setup-go would take exactly the version there.
+func TestWorkflowsUseThePatchedGo(t *testing.T) {
+	read := func(path string) []byte {
+		text, err := os.ReadFile("../../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	minor := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(read("go.mod"))[1]
+	want := regexp.MustCompile(`go-version: ` + string(minor) + `\.x.*\n +check-latest: true`)
+	for _, name := range []string{"ci", "release"} {
+		if !want.Match(read(".github/workflows/" + name + ".yaml")) {
+			t.Errorf("the workflow %s does not match %s", name, want)
+		}
 	}
 }
