@@ -39,7 +39,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		}
 		after = after.placed(v.catalog)
 		if err == nil && k.host != nil {
-			err = k.checkJoins(ctx, v, &after)
+			err = k.prepareJoins(ctx, v, &after)
 		}
 		if err == nil && k.host != nil {
 			err = k.limitUsers(ctx, &v.tables, &after)
