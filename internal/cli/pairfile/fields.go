@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// bookkeeping has the fields that a store sets by itself with each write, in lower case.
+// bookkeeping has the fields that a store sets by itself with each write.
 var bookkeeping = []string{
-	"create_revision", "mod_revision", "version", "createindex", "modifyindex", "lockindex",
+	"create_revision", "mod_revision", "version", "CreateIndex", "ModifyIndex", "LockIndex",
 }
 
 // checkUnused refuses a field or column that is neither the key nor the value, and says something
@@ -20,7 +20,7 @@ var bookkeeping = []string{
 func (o *Options) checkUnused(name, text string) error {
 	isIt := func(other string) bool { return strings.EqualFold(strings.TrimSpace(other), name) }
 	if slices.Contains([]string{"", "0", "null", "false"}, strings.TrimSpace(text)) ||
-		slices.ContainsFunc(bookkeeping, isIt) || slices.ContainsFunc(o.Drop, isIt) {
+		slices.ContainsFunc(o.Drop, isIt) {
 		return nil
 	}
 	return &Choice{Option: "drop", Field: name, text: fmt.Sprintf("%q is %s, and only keys and "+
@@ -29,8 +29,10 @@ func (o *Options) checkUnused(name, text string) error {
 
 // checkMembers calls checkUnused with all members of an object but its key and its value.
 func (o *Options) checkMembers(members []member, key, value string) error {
+	isOfStore := has(members, "mod_revision") || has(members, "ModifyIndex")
 	for _, m := range members {
-		if name := strings.TrimSuffix(m.name, "_base64"); name == key || name == value {
+		name := strings.TrimSuffix(m.name, "_base64")
+		if name == key || name == value || isOfStore && slices.Contains(bookkeeping, name) {
 			continue
 		}
 		if err := o.checkUnused(m.name, strings.Trim(string(m.value), `"`)); err != nil {

@@ -91,6 +91,7 @@ func TestNothingIsDropped(t *testing.T) {
 	expect(t, "-", Options{}, map[string]string{
 		flags: `"flags" is 42`, leased: `"lease" is 7`, dumped: `"lease" is 7`,
 		table: `"TTL" is 60`, consul: "may be in base64",
+		`{"key":"a","value":"b","version":3}`: `"version" is 3`,
 
 		"key,value,ttl\na,1,\n":                                  "||a=1",
 		`[{"key":"a","value":"true"}]`:                           "|a=true",
