@@ -25,7 +25,7 @@ func newConfig() *cobra.Command {
 		Long: `Read a configuration file as miruvor start --config does, with the environment and
 the certificates that the file names, and print what the node would be. If something is
 wrong, print each problem with its line, and exit with 2. Nothing is started or changed.`,
-		Example: `  miruvor config check /etc/miruvor.yaml`,
+		Example: `  sudo miruvor config check /etc/miruvor.yaml`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return checkConfig(cmd, args[0], os.Environ(), output.Value)
