@@ -43,8 +43,8 @@ const (
 	pageBytes = 2 << 20
 )
 
-// compare compares both sides. It also brings passwords and times to live up to date, which takes
-// too long to do behind the fence.
+// compare compares both sides. It also brings passwords, times to live and the times of revisions
+// up to date, which takes too long to do behind the fence.
 func (s *Store) compare(ctx context.Context, r *record, result *Result) (link, error) {
 	l, err := s.linkFor(ctx, r)
 	if err == nil {
@@ -58,6 +58,9 @@ func (s *Store) compare(ctx context.Context, r *record, result *Result) (link, e
 	}
 	c := new(Comparison)
 	if err := c.addKeys(ctx, l); err != nil {
+		return l, err
+	}
+	if err := l.awaitTimes(ctx); err != nil {
 		return l, err
 	}
 	for again := true; again; again = errors.Is(err, kv.ErrConflict) { // with the session

@@ -24,6 +24,9 @@ type session struct {
 	leases          leaseMirror
 	verified        verifiedKeys
 	polled          markedPoll
+	times           sourceTimes
+	// missedAfter is the position from which the session catches up, or 0 once it has.
+	missedAfter kv.Revision
 	// watch is nil once a response may have been dropped.
 	watch Stream
 	// unconfirmed means that the source has not shown the last change here since resume.
@@ -163,6 +166,7 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 
 // follow replays the source's changes until the cluster is promoted.
 func (s *session) follow(ctx context.Context) error {
+	s.times, s.missedAfter = sourceTimes{}, s.position
 	err := s.loadLeases(ctx)
 	for pollAt := s.cfg.Runtime.Now(); err == nil; {
 		r := s.link.record
@@ -201,6 +205,9 @@ func (s *session) rejoin(ctx context.Context, under *record) error {
 // poll mirrors what makes no events.
 func (s *session) poll(ctx context.Context) error {
 	if err := s.reconcile(ctx); err != nil {
+		return err
+	}
+	if err := s.mirrorTimes(ctx); err != nil {
 		return err
 	}
 	s.retries = retries{}

@@ -71,6 +71,9 @@ func (s *Store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if asksLineage(&req) {
 		return s.tellLineage(ctx)
 	}
+	if asksTimes(&req) {
+		return s.tellTimes(ctx, req.Start)
+	}
 	if req.Serializable {
 		return s.rangeLocal(ctx, req)
 	}

@@ -6,6 +6,8 @@
 //	Record ────> recent record ──when full──> older record
 //	                   └────────── Read ──────────┘──> Line
 //
+// A follower samples its replay, and then replaces those samples by its source's (Adopt).
+//
 // Invariants:
 //
 //  1. In a Line, revisions ascend. So do the spans of time, except at a setback of all clocks.

@@ -145,13 +145,18 @@ func (s *sampler) save(ctx context.Context, c Cluster, maySetBack func() bool) e
 	if !isChanged {
 		return nil
 	}
+	return storeRecent(ctx, c, recent, version)
+}
+
+// storeRecent replaces a version of the recent record. If that is full, its samples become older.
+func storeRecent(ctx context.Context, c Cluster, recent Line, version uint64) error {
 	if len(recent) > recentMax {
 		if err := addToOlder(ctx, c, recent); err != nil {
 			return err
 		}
 		recent = Line{recent.Last()}
 	}
-	_, err = c.ReplaceRecord(ctx, kv.RecordRecentTimes, version, recent.Encode())
+	_, err := c.ReplaceRecord(ctx, kv.RecordRecentTimes, version, recent.Encode())
 	return err
 }
 
