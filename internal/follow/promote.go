@@ -50,6 +50,16 @@ type Result struct {
 	PauseMillis int64 `json:"pause_ms,omitempty"`
 	// Loss is set if the promotion is forced.
 	Loss *Loss `json:"loss,omitempty"`
+	// Earlier is set if the request has found a primary, so the rest tells of an earlier promotion.
+	Earlier *Earlier `json:"earlier,omitempty"`
+}
+
+// Earlier describes a promotion that was finished before a request.
+type Earlier struct {
+	// At is zero if the release that made it did not record the time.
+	At time.Time `json:"at,omitzero"`
+	// HasStandby means that a standby has polled this node.
+	HasStandby bool `json:"has_standby,omitempty"`
 }
 
 // Loss describes what a forced promotion may lose: all that the source wrote after Result.Revision.
@@ -86,6 +96,7 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 	case err != nil:
 	case r.Mode == wire.ModePrimary:
 		r, result.SourceFence, err = s.settleSource(ctx, r, req)
+		result.Earlier = s.earlier()
 	case req.Cancel:
 		r, err = s.cancel(ctx, r)
 	case req.Force:
@@ -138,6 +149,11 @@ func (s *Store) complete(
 		result.SourceFence = kv.SourceUnknown
 	}
 	return result, err
+}
+
+func (s *Store) earlier() *Earlier {
+	standbys := s.standbys.list(s.cfg.Runtime.Now())
+	return &Earlier{At: s.known.Load().PromotedAt, HasStandby: len(standbys) > 0}
 }
 
 // loss returns what the nodes know of the loss, if the promotion is forced now.

@@ -69,18 +69,37 @@ func (c *promoteCommand) run(cmd *cobra.Command, args []string) error {
 	c.request.ObserveSeconds = c.observe.Seconds()
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 		result, err := c.ask(ctx, client, args)
+		follower := cmp.Or(strings.Join(args, ""), "the cluster")
 		switch {
 		case errors.Is(err, kv.ErrUncertain) && !c.request.DryRun:
 			return fmt.Errorf("%w; the source may be fenced. Run the command again to finish it, "+
 				"or to see the outcome", err)
 		case err != nil:
 			return err
+		case c.isMisdirected(&result):
+			return fmt.Errorf("%s. To switch to a standby, run the command with that one's "+
+				"--endpoints", describeEarlier(follower, &result))
 		case c.output.Value == term.OutputJSON:
 			return term.PrintJSON(cmd.OutOrStdout(), result)
 		}
-		c.print(cmd.OutOrStdout(), cmp.Or(strings.Join(args, ""), "the cluster"), &result)
+		c.print(cmd.OutOrStdout(), follower, &result)
 		return nil
 	})
+}
+
+// isMisdirected reports whether the command has asked a primary for a promotion, and is not the
+// repetition of one that was interrupted: the old source is settled, or there is a standby.
+func (c *promoteCommand) isMisdirected(r *follow.Result) bool {
+	return r.Earlier != nil && !c.request.Fence && !c.request.SourceGone &&
+		(r.Earlier.HasStandby || r.SourceFence == kv.SourceFollows || r.SourceFence == kv.SourceGone)
+}
+
+func describeEarlier(follower string, r *follow.Result) string {
+	text := follower + " is the primary already"
+	if at := r.Earlier.At; !at.IsZero() {
+		text += ", since " + at.Local().Format(time.DateTime+" MST")
+	}
+	return text
 }
 
 // ask promotes the tenant that args name, or else the cluster.
@@ -139,6 +158,8 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 		say("not promoted: %s is %s", follower, r.State)
 	case r.State != kv.Primary:
 		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))
+	case r.Earlier != nil:
+		say("%s", describeEarlier(follower, r))
 	case r.Loss != nil:
 		say("promoted: the revision is raised to %d and compacted, so every watcher lists again",
 			int64(r.Loss.RaisedTo))
