@@ -24,6 +24,7 @@ type checker struct {
 	*Store
 	polled               markedPoll
 	checkedAt, metricsAt time.Time
+	reconnectedAt        time.Time
 	ignoresFence         bool
 	// found is the last obstacle. It stays while the source does not answer.
 	found error

@@ -27,6 +27,8 @@ const (
 	// taskCheck finds what stops only a promotion.
 	taskCheck
 	taskTenants
+	// taskReconnect tries a new connection to the source, on every node.
+	taskReconnect
 	tasks
 )
 
@@ -101,7 +103,7 @@ func (s *Store) measureLag(ctx context.Context) {
 		if !r.forwards() {
 			p.update(func() {
 				p.currentAt, p.behindAt = time.Time{}, time.Time{}
-				p.problems[taskLag], p.problems[taskCheck] = "", ""
+				p.problems[taskLag], p.problems[taskCheck], p.problems[taskReconnect] = "", "", ""
 			})
 			continue
 		}
@@ -122,6 +124,7 @@ func (s *Store) measureLag(ctx context.Context) {
 		}
 		if err == nil {
 			checks.check(ctx, r)
+			checks.checkReconnect(ctx, r)
 		}
 	}
 }
@@ -187,7 +190,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 		_, lag := s.tenantVerdicts()
 		st.LagSeconds = max(st.LagSeconds, lag)
 	}
-	st.Problem = all.problem(taskReplay, taskLag, taskUsers, taskTenants)
+	st.Problem = all.problem(taskReplay, taskLag, taskUsers, taskTenants, taskReconnect)
 	st.Problem = cmp.Or(st.Problem, doubt)
 	if doubt != "" && st.SourceFence == kv.SourceFollows { // that is no longer so
 		st.SourceFence = ""

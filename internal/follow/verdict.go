@@ -99,10 +99,10 @@ func (s situation) problem(with ...task) (text string) {
 	return text
 }
 
-// problemOf names the node if others have no problem with taskLag, which all of them run.
+// problemOf names the node if others have no problem with a task that all of them run.
 func (s situation) problemOf(n *Facts, t task) string {
 	isWell := func(f Facts) bool { return f.Problems[t] == "" }
-	if t != taskLag || isWell(*n) || !slices.ContainsFunc(s.nodes, isWell) {
+	if t != taskLag && t != taskReconnect || isWell(*n) || !slices.ContainsFunc(s.nodes, isWell) {
 		return n.Problems[t]
 	}
 	return fmt.Sprintf("node %s: %s", n.Name, n.Problems[t])

@@ -26,6 +26,8 @@ type member struct {
 	// unanswered is the token of a call that has timed out. etcd's tokens name an index of its log,
 	// and a restored etcd holds each call until it has reached that index again.
 	unanswered atomic.Pointer[string]
+	// signedInAs is nil until the member has given a token.
+	signedInAs atomic.Pointer[login]
 	// signingIn has an element while somebody asks for a token. It guards the fields below.
 	signingIn chan struct{}
 	// refusal answers for the member until retryAt, since each password costs it a hash.
@@ -129,13 +131,19 @@ func (ch *channel) signIn(ctx context.Context, refused *string) error {
 	if time.Now().Before(ch.retryAt) {
 		return ch.refusal
 	}
+	now, err := ch.options.latest()
+	if err != nil {
+		return unsent{err}
+	}
 	resp, err := pb.NewAuthClient(ch.conn).Authenticate(ctx,
-		&pb.AuthenticateRequest{Name: ch.options.User, Password: ch.options.Password})
+		&pb.AuthenticateRequest{Name: now.User, Password: now.Password})
 	switch {
 	case err == nil:
 		ch.token.Store(&resp.Token)
+		ch.signedInAs.Store(new(now.login()))
 	case is(err, rpctypes.ErrGRPCAuthNotEnabled):
 		ch.token.Store(nil)
+		ch.signedInAs.Store(nil)
 	case is(err, rpctypes.ErrGRPCAuthFailed):
 		ch.refusal, ch.retryAt = unsent{err}, time.Now().Add(ch.backoff.Next(signInTimeout))
 		return ch.refusal

@@ -37,6 +37,9 @@ type Options struct {
 	TLS       *tls.Config
 	// User and Password are used once the cluster asks for a user.
 	User, Password string
+	// Reread, unless nil, sets TLS, User and Password from their files. The client calls it on a
+	// copy, for each connection and sign-in.
+	Reread func(*Options) error
 	// Tenant is the one that root chooses in a Miruvor, if it is not empty.
 	Tenant string
 	// Standby tells a Miruvor that the caller follows its tenants too.
@@ -70,7 +73,7 @@ func New(o Options) (*Client, error) {
 	first.strays = make([]string, len(o.Endpoints))
 	v.judge.suspects = make([]bool, len(o.Endpoints))
 	for _, endpoint := range o.Endpoints {
-		conn, err := newConnection(endpoint, o.TLS)
+		conn, err := newConnection(endpoint, &c.options)
 		if err != nil {
 			c.Close()
 			return nil, err

@@ -2,7 +2,6 @@ package etcdclient
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"math"
 	"net"
@@ -29,11 +28,11 @@ type connection struct {
 }
 
 // newConnection does not block. The caller closes the connection.
-func newConnection(endpoint string, config *tls.Config) (_ *connection, err error) {
+func newConnection(endpoint string, o *Options) (_ *connection, err error) {
 	c, security := new(connection), insecure.NewCredentials()
 	scheme, address, _ := strings.Cut(endpoint, "://")
 	if scheme == "https" {
-		security = credentials.NewTLS(config)
+		security = latestTLS{credentials.NewTLS(o.TLS), o}
 	}
 	c.ClientConn, err = grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(security), grpc.WithNoProxy(),

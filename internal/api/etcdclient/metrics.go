@@ -21,7 +21,11 @@ var _ follow.Metered = (*Client)(nil)
 func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, quickRead.timeout)
 	defer cancel()
-	transport := &http.Transport{TLSClientConfig: c.options.TLS.Clone(), DisableKeepAlives: true}
+	now, err := c.options.latest()
+	if err != nil {
+		return sum, err
+	}
+	transport := &http.Transport{TLSClientConfig: now.TLS.Clone(), DisableKeepAlives: true}
 	last, counted := c.surveys.latest(), map[uint64]bool{}
 	for i, endpoint := range c.options.Endpoints {
 		node := last.channels[i].node

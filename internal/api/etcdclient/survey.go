@@ -219,7 +219,7 @@ func (v *surveyor) probeAll(last *survey) *survey {
 func (s *survey) nextConnection(i int) *connection {
 	ch := s.channels[i]
 	if s.strays[i] != "" || errors.Is(ch.err, kv.ErrNotReady) {
-		if conn, err := newConnection(ch.endpoint, ch.options.TLS); err == nil {
+		if conn, err := newConnection(ch.endpoint, ch.options); err == nil {
 			ch.conn.close()
 			return conn
 		}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -120,7 +121,11 @@ func listRoles(ctx context.Context, client pb.AuthClient) (roles []auth.Role, _ 
 
 // ChangeUsers implements follow.Source.
 func (c *Client) ChangeUsers(ctx context.Context, before, after *auth.Tables) error {
-	if !c.options.admits(after) && c.options.admits(before) {
+	now, err := c.options.latest()
+	if err != nil {
+		return kv.Because(follow.ErrDenied, "%v", err)
+	}
+	if !now.admits(after) && now.admits(before) {
 		return kv.Invalid("the follower could no longer sign in at its source; first give its " +
 			"nodes a --follow-user who keeps that password and the role root")
 	}

@@ -175,7 +175,9 @@ func (f flags) cluster() {
 func (f flags) follow() {
 	f.add(&f.c.Follow, "follow", "client URLs of an etcd or a Miruvor. A new cluster copies it,\n"+
 		"stays current and passes writes to it, until miruvor promote")
-	f.add(&f.c.FollowUser, "follow-user", "name:password of a user there with the role root")
+	f.path(&f.c.FollowUserFile, "follow-user-file",
+		"has name:password of a user there with the role root")
+	f.add(&f.c.FollowUser, "follow-user", "that name:password itself, for a variable")
 	f.path(&f.c.FollowCerts.Authority, "follow-cacert", "CAs that sign the source's certificates")
 	f.path(&f.c.FollowCerts.Cert, "follow-cert", "client certificate for the source")
 	f.path(&f.c.FollowCerts.Key, "follow-key", "private key of --follow-cert")

@@ -93,9 +93,10 @@ type Config struct {
 	ReplicateEverywhere bool
 
 	// The cluster to follow.
-	Follow      []string
-	FollowUser  string // name:password
-	FollowCerts certs.Files
+	Follow         []string
+	FollowUser     string // name:password
+	FollowUserFile string // has the same
+	FollowCerts    certs.Files
 
 	// Storage.
 	Durability              string // sync, os or memory

@@ -1,0 +1,57 @@
+package server_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/net/certs"
+)
+
+// issue makes an authority, and a server's certificate that it has signed.
+func issue(t *testing.T) (authority []byte, server certs.Files) {
+	dir := t.TempDir()
+	ca := certs.Files{Cert: filepath.Join(dir, "ca.crt"), Key: filepath.Join(dir, "ca.key")}
+	server = certs.Files{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key")}
+	must(0, certs.MakeAuthority(ca, certs.Request{Name: "ca", Lifetime: certs.Year}))
+	request := certs.Request{Name: "a", Hosts: []string{"127.0.0.1"}, Lifetime: time.Hour}
+	must(0, certs.Make(server, must(certs.LoadSigner(ca)), request))
+	return must(os.ReadFile(ca.Cert)), server
+}
+
+// The open connection still works when the two sides no longer agree on the authority.
+func TestStandbyReadsItsAuthorityAgain(t *testing.T) {
+	t.Parallel()
+	a, b := tenantHost{cluster: newCluster(t, "a")}, tenantHost{cluster: newCluster(t, "b")}
+	b.config.FollowCerts.Authority = filepath.Join(t.TempDir(), "ca.crt")
+	changeAuthority := func() {
+		var authority []byte
+		authority, a.config.ClientCerts = issue(t)
+		must(0, os.WriteFile(b.config.FollowCerts.Authority, authority, 0o600))
+	}
+	changeAuthority()
+	b.follows(a.start()).start()
+	b.awaitPromotable()
+	changeAuthority()
+	b.awaitObstacle("could not connect again")
+	a.stop()
+	a.start()
+	b.awaitPromotable()
+}
+
+func TestStandbyReadsItsUserAgain(t *testing.T) {
+	t.Parallel()
+	a, b := newTenantHost(t, "a"), tenantHost{cluster: newCluster(t, "b")}
+	b.config.FollowUserFile = filepath.Join(t.TempDir(), "user")
+	write := func(password string) {
+		must(0, os.WriteFile(b.config.FollowUserFile, []byte("root:"+password+"\n"), 0o600))
+	}
+	write(hostPassword)
+	b.follows(a.cluster).start()
+	b.awaitPromotable()
+	write("mistyped")
+	b.awaitObstacle("could not connect again")
+	write(hostPassword)
+	b.awaitPromotable()
+}
