@@ -90,8 +90,11 @@ func (c *promoteCommand) run(cmd *cobra.Command, args []string) error {
 // isMisdirected reports whether the command has asked a primary for a promotion, and is not the
 // repetition of one that was interrupted: the old source is settled, or there is a standby.
 func (c *promoteCommand) isMisdirected(r *follow.Result) bool {
-	return r.Earlier != nil && !c.request.Fence && !c.request.SourceGone &&
-		(r.Earlier.HasStandby || r.SourceFence == kv.SourceFollows || r.SourceFence == kv.SourceGone)
+	if r.Earlier == nil || c.request.Fence || c.request.SourceGone {
+		return false
+	}
+	return r.Earlier.HasStandby || r.SourceFence == kv.SourceFollows ||
+		r.SourceFence == kv.SourceGone
 }
 
 func describeEarlier(follower string, r *follow.Result) string {
