@@ -27,3 +27,14 @@ export const startBrowser = (args = []) =>
       ...args,
     ],
   })
+
+/**
+ * @param {import('playwright-core').Page} page
+ * @param {string} user
+ * @param {string} password
+ */
+export async function signIn(page, user, password) {
+  await page.getByLabel('User', { exact: true }).fill(user)
+  await page.getByLabel('Password').fill(password)
+  await page.keyboard.press('Enter')
+}

@@ -50,10 +50,12 @@ async function kill(node) {
 /**
  * Starts three nodes, and waits until they serve.
  * @param {string[]} flags paths in them are relative to a temporary directory
+ * @param {(program: string, dir: string) => void} [prepare] makes the files that the flags name
  */
-export async function startCluster(flags = []) {
+export async function startCluster(flags = [], prepare) {
   const dir = mkdtempSync(join(tmpdir(), 'miruvor-dashboard-'))
   const program = process.env.MIRUVOR ?? build(dir)
+  prepare?.(program, dir)
   const clients = await freeAddresses(6)
   const peers = clients.splice(3)
   const members = peers.map((peer, i) => `n${i + 1}=${peer}`).join(',')
@@ -70,8 +72,11 @@ export async function startCluster(flags = []) {
     url: urls[0],
     urls,
     program,
+    dir,
     /** @param {number} i */
     stopNode: (i) => kill(nodes[i]),
+    /** @type {(i: number, signal: 'SIGSTOP' | 'SIGCONT') => void} */
+    signal: (i, signal) => void nodes[i].kill(signal),
     async close() {
       await Promise.all(nodes.map(kill))
       rmSync(dir, { recursive: true })

@@ -25,6 +25,7 @@ export async function open(t, hash = '', options = {}) {
   const errors = []
   page.on('pageerror', (e) => errors.push(e.message))
   page.on('dialog', (d) => {
+    if (d.type() === 'confirm') return // the test that expects the question answers it
     errors.push(`dialog: ${d.message()}`)
     d.dismiss()
   })

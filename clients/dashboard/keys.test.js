@@ -30,6 +30,7 @@ test('find, edit, and delete a key', async (t) => {
   await page.getByRole('button', { name: 'Save', exact: true }).click()
   await page.getByText('Nothing was written').waitFor()
   assert.equal(await value('flow/b'), 'other')
+  page.once('dialog', (question) => question.accept())
   await page.getByRole('button', { name: 'Show what is there now' }).click()
   await page.getByText('other', { exact: true }).waitFor()
 
@@ -61,6 +62,7 @@ const odd = [
   ['"quotes" & \'more\'', 'a\r\nb\r\n', '"quotes" & \'more\''],
   ['new\nline \u202egnp', '1', 'new\\nline \\u{202e}gnp'],
   [Buffer.from([0xff, 0, 0x41]), Buffer.from([0, 1, 2, 255]), '\\xff\\x00A'],
+  [Buffer.from([...Buffer.from('ключ'), 0xd0, ...Buffer.from('!я')]), '1', 'ключ\\xd0!я'],
   ['..', 'dots', '..'],
   ['%2F\\n', 'percent', '%2F\\\\n'],
   [' ', 'space', '\\x20'],
@@ -216,4 +218,71 @@ test('folders, by keyboard', async (t) => {
   await page.keyboard.press('Enter')
   await page.getByText('123 keys').waitFor()
   assert.equal(await value('tree/new'), '')
+})
+
+test('a draft is discarded only if the user agrees', async (t) => {
+  await putAll(['draft/a', 'draft/b'], 'old')
+  const page = await open(t, '#/keys?prefix=draft/&key=draft/a')
+  await page.getByRole('button', { name: 'Edit' }).click()
+  await page.getByLabel('Value').fill('typed')
+  for (const away of [
+    page.getByRole('button', { name: 'draft/b' }),
+    page.getByRole('button', { name: 'created' }),
+    page.getByRole('button', { name: 'New key' }),
+    page.getByRole('button', { name: 'Close' }),
+    page.getByRole('link', { name: 'Leases' }),
+  ]) {
+    await Promise.all([page.waitForEvent('dialog').then((d) => d.dismiss()), away.click()])
+    assert.equal(await page.getByLabel('Value').inputValue(), 'typed')
+  }
+  await page.waitForURL(/key=draft/)
+  page.once('dialog', (question) => question.accept())
+  await page.getByRole('button', { name: 'draft/b' }).click()
+  await page.getByRole('heading', { name: 'draft/b' }).waitFor()
+})
+
+test('a save whose answer is lost can be repeated', async (t) => {
+  await put('again', 'old')
+  const page = await open(t, '#/keys?key=again')
+  await page.getByRole('button', { name: 'Edit' }).click()
+  await page.getByLabel('Value').fill('new')
+  await page.route('**/v1/txn', (route) => route.fetch().then(() => route.abort()), { times: 1 })
+  await page.getByRole('button', { name: 'Save', exact: true }).click()
+  await page.getByText('does not answer').waitFor()
+  await page.getByRole('button', { name: 'Save', exact: true }).click()
+  await page.getByText('version 2').waitFor()
+})
+
+test('a new key has the name that was typed', async (t) => {
+  const page = await open(t, '#/keys')
+  await page.getByRole('button', { name: 'New key' }).click()
+  await page.getByRole('textbox', { name: 'Key', exact: true }).fill('CORP\\Tom\\new')
+  await page.keyboard.press('Enter')
+  await page.getByText('version 1').waitFor()
+  assert.equal(await value('CORP\\Tom\\new'), '')
+  await page.getByLabel('Keys that begin with').fill('CORP\\Tom')
+  await page.getByText('1 key', { exact: true }).waitFor()
+})
+
+test('a change of spacing, and one whose version before is compacted', async (t) => {
+  await put('spaced', '{"a":1}')
+  const { revision } = await (await put('spaced', '{"a": 1}')).json()
+  const page = await open(t, '#/keys?key=spaced')
+  await page.getByRole('button', { name: 'changed' }).click()
+  await page.getByRole('button', { name: 'Show what changed' }).click()
+  await page.getByText('-{"a":1} +{"a": 1}').waitFor()
+  const later = await (await put('spaced', '2')).json()
+  for (const to of [revision, later.revision]) {
+    await request('POST', 'v1/compact', { revision: to })
+    const answered = page.waitForResponse('**/v1/history?*')
+    await page.getByRole('button', { name: 'Show what changed' }).click()
+    await (await answered).finished()
+    await page.getByText('The value before was compacted').waitFor()
+  }
+})
+
+test('hex keeps its columns on a phone', async (t) => {
+  await put('binary', Buffer.alloc(16, 255))
+  const page = await open(t, '#/keys?key=binary', { viewport: { width: 375, height: 740 } })
+  assert.ok(await page.getByLabel('Value').evaluate((e) => e.scrollWidth > e.clientWidth))
 })

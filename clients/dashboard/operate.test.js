@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { signIn } from './browser.js'
 import { until } from './cluster.js'
 import {
   cluster,
@@ -38,17 +39,6 @@ async function visit(page, name) {
   await page.getByLabel('Pages').getByRole('link', { name }).click()
   await page.locator('[aria-current=page]', { hasText: name }).waitFor()
   await page.locator('table, .empty, .entries, .notice').first().waitFor()
-}
-
-/**
- * @param {Page} page
- * @param {string} user
- * @param {string} password
- */
-async function signIn(page, user, password) {
-  await page.getByLabel('User', { exact: true }).fill(user)
-  await page.getByLabel('Password').fill(password)
-  await page.keyboard.press('Enter')
 }
 
 /** Reads some keys at another node than the page's. */
@@ -130,6 +120,9 @@ test('a wrong delete', async (t) => {
   ])
   await page.reload()
   await page.getByText('nothing to undo').waitFor()
+  await visit(page, 'Events')
+  const event = page.getByRole('row', { name: 'Undo' })
+  await event.getByText(/changed keys: 29 · keys: all keys · undoes: \d+/).waitFor()
 })
 
 test('a command', async (t) => {
@@ -207,7 +200,9 @@ test('a user with one prefix learns no other keys', async (t) => {
   await page.getByRole('button', { name: 'app/' }).click()
   await page.getByRole('button', { name: 'app/a' }).click()
   await page.getByText('mine').waitFor()
-  assert.equal(await page.getByRole('button', { name: 'Delete' }).count(), 0)
+  await page.getByLabel('History').getByText('created').waitFor()
+  assert.equal(await page.getByRole('button', { name: /Delete|New key/ }).count(), 0)
+  assert.equal(await page.getByRole('link', { name: 'Undo' }).count(), 0)
   await page.getByRole('button', { name: 'Sign out' }).click()
   await page.getByLabel('Password').waitFor()
   assert.doesNotMatch(await page.content(), /app\/a/)
@@ -224,6 +219,7 @@ test('nodes fail, one after the other', async (t) => {
   await page.getByText('The latest events of n3 may be missing').waitFor()
   await visit(page, 'Cluster')
   await page.getByRole('button', { name: 'Sign out' }).click()
+  await page.getByLabel('Password').waitFor()
 
   await cluster.stopNode(1)
   await until(async () => !(await fetch(`${cluster.url}readyz`)).ok)

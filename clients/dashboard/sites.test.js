@@ -10,6 +10,7 @@ import { listen, startCluster } from './cluster.js'
 
 // The browser resolves this name to loopback, as one does whose site changes its DNS entry.
 const rebound = 'rebound.example'
+const own = 'own.example'
 
 /** @type {import('node:http').RequestListener} */
 const emptyPage = (_, response) => {
@@ -20,8 +21,8 @@ const listed = createServer(emptyPage)
 const listedURL = `http://${await listen(listed)}/`
 after(() => listed.close())
 
-const cluster = await startCluster([`--cors-origins=${listedURL}`])
-const browser = await startBrowser([`--host-resolver-rules=MAP ${rebound} 127.0.0.1`])
+const cluster = await startCluster([`--cors-origins=${listedURL},http://${own}`])
+const browser = await startBrowser([`--host-resolver-rules=MAP *.example 127.0.0.1`])
 after(() => Promise.all([browser.close(), cluster.close()]))
 await fetch(`${cluster.url}v1/kv/secret`, { method: 'PUT', body: 'kept' })
 
@@ -58,6 +59,12 @@ test('a name that leads to this machine (DNS rebinding)', async () => {
     assert.match(text, /no name of its machine/)
   }
   assert.equal(await secret(), 'kept')
+})
+
+test('a name in --cors-origins opens the dashboard', async () => {
+  const page = await browser.newPage()
+  await page.goto(`${cluster.url.replace('127.0.0.1', own)}#/keys`)
+  await page.getByText('secret').waitFor()
 })
 
 test('a page from another port', async (t) => {

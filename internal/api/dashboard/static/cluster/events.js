@@ -1,7 +1,7 @@
 // What has happened in the cluster: faults, elections, repairs and commands.
 
 import * as api from '../lib/api.js'
-import { nameText } from '../lib/bytes.js'
+import { fromJSON, keyText, nameText, rangeText } from '../lib/bytes.js'
 import { badge, element, notice } from '../lib/dom.js'
 import { moment } from '../lib/format.js'
 import { reportPage } from '../lib/report.js'
@@ -76,11 +76,34 @@ const list = (rows) =>
 /** @param {Event} event */
 function describe({ message, details = {}, node, seen_by: witnesses }) {
   const { cause, remedy, finding: _, ...others } = details
-  const facts = Object.entries(others).map(([name, text]) => `${name}: ${nameText(text)}`)
+  const facts = Object.entries(others).map(
+    ([name, text]) => `${name.replaceAll('_', ' ')}: ${detailText(name, text)}`,
+  )
   if (!witnesses.includes(node)) facts.push(`seen by ${witnesses.join(', ')}`)
   return [
     element('b', {}, message),
     cause && `: ${cause}`,
     [remedy, facts.join(' · ')].map((text) => text && element('div', { class: 'note' }, text)),
   ]
+}
+
+/**
+ * Writes a detail. A command has its keys and its grants as lists in JSON.
+ * @param {string} name
+ * @param {string} text
+ */
+function detailText(name, text) {
+  if (!['keys', 'granted', 'revoked'].includes(name) || !/^\[.*\]$/s.test(text)) {
+    return nameText(text) // also a list that the node has cut short
+  }
+  /** @type {Record<string, string>[]} */
+  const items = JSON.parse(text)
+  /** @param {Record<string, string>} item */
+  const itemText = (item) => {
+    const [key, from] = [fromJSON(item, 'key'), fromJSON(item, 'from')]
+    const keys = key ? keyText(key) : from && rangeText(from, fromJSON(item, 'to'))
+    const words = ['user', 'role'].map((f) => item[f] && `${f} ${nameText(item[f])}`)
+    return [...words, name !== 'keys' && item.access, keys].filter(Boolean).join(' ')
+  }
+  return items.map(itemText).join(', ')
 }

@@ -40,21 +40,28 @@ export function clusterPage({ main, parameters, signal }) {
     )
   }
 
-  poll(signal, 2000, async () => {
-    let mark = '! '
+  /** @param {Error} problem */
+  const showUnanswered = (problem) => {
+    show(health, unanswered(problem, last))
+    details.classList.add('old')
+    if (!signal.aborted) document.title = '! Miruvor'
+  }
+
+  const refresh = async () => {
     try {
       last = { cluster: await api.json('v1/cluster', { brief: '1' }), at: Date.now() }
-      const { serves, troubles } = last.cluster
-      if (serves) mark = troubles.length ? `(${troubles.length}) ` : ''
-      show(health, verdict(last.cluster))
-      details.classList.remove('old')
-      draw()
     } catch (e) {
-      show(health, unanswered(api.problemOf(e), last))
-      details.classList.add('old')
+      return showUnanswered(api.problemOf(e))
     }
+    const { serves, troubles } = last.cluster
+    const mark = serves ? (troubles.length ? `(${troubles.length}) ` : '') : '! '
     if (!signal.aborted) document.title = `${mark}Miruvor`
-  })
+    show(health, verdict(last.cluster))
+    details.classList.remove('old')
+    draw()
+  }
+
+  poll(signal, 2000, refresh, () => showUnanswered(api.silence()))
   // If the node does not answer, the graphs stay as they are. A tenant may not see them.
   poll(signal, 5000, () =>
     graphs

@@ -4,7 +4,7 @@ import * as api from '../lib/api.js'
 import { keyText, nameText, rangeText } from '../lib/bytes.js'
 import { badge, element, notice } from '../lib/dom.js'
 import { reportPage } from '../lib/report.js'
-import { permission, permissions } from '../lib/rights.js'
+import { permission, permissions, self } from '../lib/rights.js'
 import { table } from '../lib/table.js'
 
 /** @import { Permission, Role, User } from '../lib/rights.js' */
@@ -14,8 +14,8 @@ export const usersPage = reportPage({
   about: 'Who may read and write which keys. Change it with miruvor user and miruvor role.',
   load: () =>
     everybody().catch(async (e) => {
-      const user = api.user()
-      if (api.problemOf(e).status !== 403 || !user) throw e
+      const user = api.problemOf(e).status === 403 && (await self())?.name
+      if (!user) throw e
       const own = await permissions()
       return table(
         'Your permissions',

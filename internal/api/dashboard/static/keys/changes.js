@@ -6,9 +6,11 @@ import { badge, notice, toolbar } from '../lib/dom.js'
 import { plural } from '../lib/format.js'
 import { keyLink, link } from '../lib/links.js'
 import { reportPage } from '../lib/report.js'
+import { mayWrite, permissions } from '../lib/rights.js'
 import { empty, table } from '../lib/table.js'
 import { historyEnd, undoLink, when } from './history.js'
 
+/** @import { Permission } from '../lib/rights.js' */
 /** @import { Change, History } from './history.js' */
 
 export const changesPage = reportPage({
@@ -19,6 +21,7 @@ export const changesPage = reportPage({
     { name: 'at', label: 'Until', type: 'datetime-local', resets: 'revision' },
     { name: 'deletes', label: 'Only deletes', type: 'checkbox', resets: 'revision' },
   ],
+  refreshMs: 5000,
   async load(parameters, run) {
     const { prefix = '', at, deletes, revision } = Object.fromEntries(parameters)
     const query = {
@@ -29,10 +32,11 @@ export const changesPage = reportPage({
     }
     /** @type {History} */
     const history = await api.job('v1/history', query, run)
+    const rights = await permissions()
     return [
       history.restricted && notice('plain', 'Only the keys that you may read are listed.'),
       Boolean(history.omitted_tenants) && notice('plain', 'The changes of tenants are not listed.'),
-      history.changes.length ? revisions(history.changes, prefix) : empty('No such changes.'),
+      history.changes.length ? revisions(history, prefix, rights) : empty('No such changes.'),
       toolbar(
         revision && link('Newest', 'changes', { prefix, at, deletes }, 'button'),
         history.next
@@ -43,9 +47,9 @@ export const changesPage = reportPage({
   },
 })
 
-/** @type {(changes: Change[], prefix: string) => HTMLElement} */
-const revisions = (changes, prefix) =>
-  table('Newest first', changes, [
+/** @type {(history: History, prefix: string, rights: Permission[]) => HTMLElement} */
+const revisions = (history, prefix, rights) =>
+  table('Newest first', history.changes, [
     ['Revision', (c) => `${c.revision}`],
     ['Time', when],
     [
@@ -57,7 +61,7 @@ const revisions = (changes, prefix) =>
       ],
     ],
     ['Keys', keys, 'wide'],
-    ['Action', (c) => undoLink(c, prefix), 'number'],
+    ['Action', (c) => mayWrite(rights, field(c, 'key')) && undoLink(c, history, prefix), 'number'],
   ])
 
 /** @param {Change} change */

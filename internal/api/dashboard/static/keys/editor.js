@@ -28,13 +28,15 @@ export function editor(bytes, save, cancel) {
     saveButton.disabled = false
   }
   queueMicrotask(() => area.focus())
-  return form(
+  const editing = form(
     submit,
     {},
     element('label', {}, asHex ? 'Value, in hex as it is no plain text' : 'Value', area),
     problem,
     toolbar(saveButton, button('Cancel', cancel)),
   )
+  area.oninput = () => editing.toggleAttribute('data-draft', true)
+  return editing
 }
 
 /** @param {string} string */

@@ -1,7 +1,7 @@
 // The list of the keys and folders directly below a prefix, in pages.
 
 import * as api from '../lib/api.js'
-import { field, fromJSON, keyText, parents } from '../lib/bytes.js'
+import { compare, field, fromJSON, keyText, parents } from '../lib/bytes.js'
 import { button, element, note, show, toolbar } from '../lib/dom.js'
 import { plural } from '../lib/format.js'
 import { breadcrumbs, link } from '../lib/links.js'
@@ -48,6 +48,7 @@ export class Folder {
   async reload() {
     const mine = ++this.#loads
     const content = await this.#page()
+      .catch((e) => this.#outsideTenants(e))
       .catch((e) => this.#readable(e))
       .catch(failure)
     if (mine !== this.#loads) return
@@ -72,11 +73,16 @@ export class Folder {
     return [...(this.element.querySelector('ul')?.querySelectorAll('button') ?? [])]
   }
 
-  async #page() {
+  /** @param {string} [tenant] */
+  async #page(tenant) {
     const { prefix, separator } = this.#query
     const starts = this.#starts
     /** @type {{ count: number, entries: { count?: number }[] }} */
-    const page = await api.json('v1/folders', { prefix, separator, start: starts.at(-1) })
+    const page = await api.json(
+      'v1/folders',
+      { prefix, separator, start: starts.at(-1) },
+      { tenant },
+    )
     const next = fromJSON(page, 'next')
     const entries = page.entries.map((e) => ({
       name: field(e, e.count ? 'prefix' : 'key'),
@@ -117,11 +123,31 @@ export class Folder {
   }
 
   /**
+   * Lists the default tenant and the prefixes of the others, if the error may be that the folder has
+   * keys of both. Each tenant has its own revisions, so no request lists them together.
+   * @param {unknown} error
+   */
+  async #outsideTenants(error) {
+    if (api.problemOf(error).code !== 'invalid' || api.tenant()) throw error
+    const { prefix } = this.#query
+    const outside = await this.#page('default')
+    /** @type {{ tenants?: { name: string }[] }} */
+    const { tenants = [] } = await api.json('v1/tenants').catch(api.problemOf) // it needs root
+    const links = tenants.flatMap((tenant) => {
+      const own = fromJSON(tenant, 'prefix')
+      if (!own || compare(own.subarray(0, prefix.length), prefix) !== 0) return []
+      const parameters = { tenant: tenant.name, prefix: keyText(own) }
+      return [[' ', link(keyText(own), 'keys', parameters, 'key folder'), ` (${tenant.name})`]]
+    })
+    return [outside, note('The keys of tenants are listed apart.', links)]
+  }
+
+  /**
    * Lists what the user may read, if the error is that they may not read all of this folder.
    * @param {unknown} error
    */
   async #readable(error) {
-    if (api.problemOf(error).status !== 403 || !api.user()) throw error
+    if (api.problemOf(error).status !== 403) throw error
     const entries = (await permissions())
       .filter((p) => p.read)
       .map((p) => ({ name: p.start, isKey: p.isKey }))
@@ -149,7 +175,7 @@ export class Folder {
       ]
       return element(
         'li',
-        {},
+        { 'data-id': full },
         button(
           label,
           () => this.#choose(entry),

@@ -7,7 +7,7 @@ import { moment, size } from '../lib/format.js'
 import { link } from '../lib/links.js'
 import { failure } from '../lib/report.js'
 import { diffView } from './diff.js'
-import { valueText } from './value.js'
+import { valueTexts } from './value.js'
 
 /**
  * @typedef {object} Change
@@ -32,10 +32,11 @@ export function when({ time, earliest }) {
 
 /**
  * @param {Change} change
+ * @param {History} history each tenant has its own revisions
  * @param {string} [prefix]
  */
-export function undoLink({ revision }, prefix) {
-  const a = link('Undo…', 'undo', { revision, prefix })
+export function undoLink({ revision }, history, prefix) {
+  const a = link('Undo…', 'undo', { tenant: api.tenantOf(history), revision, prefix })
   a.setAttribute('aria-label', `Undo revision ${revision}`)
   return a
 }
@@ -54,24 +55,28 @@ export const historyEnd = ({ compacted }) =>
  * @param {number} revision
  */
 export async function changesOf(key, revision) {
-  /** @type {History} */
-  const { changes } = await api.job('v1/history', { key, revision, limit: 2 }, {})
+  /** @type {{ changes: Change[] }} */
+  const { changes } = await api.job('v1/history', { key, revision, limit: 2 }, {}).catch((e) => {
+    if (api.problemOf(e).code !== 'compacted') throw e
+    return { changes: [] }
+  })
   if (changes.length < 2) return note('The value before was compacted.')
-  const [after, before] = changes.map((change) => valueText(field(change, 'value')))
+  const [before, after] = valueTexts(field(changes[1], 'value'), field(changes[0], 'value'))
   return diffView(before, after)
 }
 
 /**
  * Lists the changes of a key, the newest first.
  * @param {Uint8Array} key
+ * @param {boolean} writable
  * @param {(change: Change, value: Uint8Array) => void} view shows an earlier value
  */
-export function keyHistory(key, view) {
+export function keyHistory(key, writable, view) {
   const list = element('ol', { class: 'versions' })
   const end = element('div')
 
-  /** @param {Change} change */
-  const item = (change) => {
+  /** @type {(change: Change, page: History) => HTMLElement} */
+  const item = (change, page) => {
     const value = field(change, 'value')
     const what = change.deletes
       ? badge('bad', 'deleted')
@@ -83,7 +88,7 @@ export function keyHistory(key, view) {
       {},
       element('span', {}, `Revision ${change.revision} `, element('small', {}, when(change))),
       what,
-      undoLink(change),
+      writable && undoLink(change, page),
     )
   }
 
@@ -93,10 +98,10 @@ export function keyHistory(key, view) {
     try {
       /** @type {History} */
       const page = await api.job('v1/history', { key, revision, limit: 10 }, {})
-      const items = page.changes.map(item)
+      const items = page.changes.map((change) => item(change, page))
       list.append(...items)
       fill(end, page.next ? button('Older changes', () => load(page.next)) : historyEnd(page))
-      if (revision) items[0]?.querySelector('a')?.focus()
+      if (revision) items[0]?.querySelector(writable ? 'a' : 'button')?.focus()
     } catch (e) {
       fill(end, failure(e))
     }

@@ -1,21 +1,22 @@
 // The pane of one key: its value, to edit and delete, and its history.
 
-import { keyText, readKey } from '../lib/bytes.js'
-import { confirmDelete } from '../lib/dialog.js'
+import * as api from '../lib/api.js'
+import { bytesOf, keyText, readKey } from '../lib/bytes.js'
+import { ask, mayDiscard } from '../lib/dialog.js'
 import { button, element, fill, note, notice, textInput, toolbar } from '../lib/dom.js'
 import { size } from '../lib/format.js'
 import { failure } from '../lib/report.js'
-import { mayWrite } from '../lib/rights.js'
+import { mayWrite, permissions } from '../lib/rights.js'
 import { editor } from './editor.js'
 import { changesOf, keyHistory } from './history.js'
 import { kubernetes } from './protobuf.js'
-import { read, replace } from './store.js'
+import { read, replace, tenantOf } from './store.js'
 import { valueView } from './value.js'
 
 /**
  * @typedef {object} Actions what the pane asks of its page
  * @property {(key: Uint8Array) => void} changed reloads the list, and opens the key
- * @property {() => void} close
+ * @property {() => void} close asks first, if that would discard a draft
  */
 
 /**
@@ -38,14 +39,16 @@ export function keyPane(key, actions) {
  * @param {Actions} actions
  */
 async function content(key, actions) {
-  const [current, writable] = await Promise.all([read(key), mayWrite(key)])
+  const [current, rights, tenant] = await Promise.all([read(key), permissions(), tenantOf(key)])
+  const writable = mayWrite(rights, key)
   const [value, problem] = [element('div'), element('div')]
-  const reopen = () => actions.changed(key)
+  const reopen = () => mayDiscard() && actions.changed(key)
+  const where = tenant && ` in the tenant ${tenant}`
 
   /** @param {Uint8Array} [bytes] */
   const write = async (bytes) => {
     try {
-      if (await replace(key, current, bytes)) return reopen()
+      if (await replace(key, current, bytes)) return actions.changed(key)
       fill(
         problem,
         notice(
@@ -69,13 +72,18 @@ async function content(key, actions) {
         `${size(bytes.length)} · revision ${mod_revision}`,
         ` · version ${version} since revision ${create_revision}`,
         lease && ` · lease ${lease}`,
+        tenant && ` · tenant ${tenant}`,
       ),
       valueView(bytes),
       toolbar(
         writable && !isObject && button('Edit', () => fill(value, editor(bytes, write, reopen))),
         writable &&
           button('Delete', () =>
-            confirmDelete(element('b', { class: 'key' }, keyText(key)), write),
+            ask(
+              'Delete',
+              ['Delete ', element('b', { class: 'key' }, keyText(key)), where, '?'],
+              write,
+            ),
           ),
         button('Save as a file', () => download(key, bytes)),
       ),
@@ -85,10 +93,11 @@ async function content(key, actions) {
     )
   }
 
-  const history = keyHistory(key, ({ revision, version = 1 }, bytes) => {
+  const history = keyHistory(key, writable, ({ revision, version = 1 }, bytes) => {
+    if (!mayDiscard()) return
     const changes = element('div')
     const showChanges = async () => fill(changes, await changesOf(key, revision).catch(failure))
-    const back = button('Back to now', reopen)
+    const back = button('Back to now', reopen, { 'data-earlier': true })
     fill(
       value,
       notice('plain', `As of revision ${revision}`),
@@ -112,10 +121,11 @@ async function content(key, actions) {
  */
 export function newKeyPane(prefix, actions) {
   const name = textInput({ class: 'key', value: prefix, required: true })
+  const escapes = element('input', { type: 'checkbox', checked: prefix.includes('\\') })
   const problem = element('div')
   /** @param {Uint8Array} bytes */
   const create = async (bytes) => {
-    const key = readKey(name.value)
+    const key = escapes.checked ? readKey(name.value) : bytesOf(name.value)
     try {
       if (await replace(key, undefined, bytes)) actions.changed(key)
       else fill(problem, notice('bad', 'There is such a key already.'))
@@ -124,7 +134,11 @@ export function newKeyPane(prefix, actions) {
     }
   }
   const form = editor(new Uint8Array(), create, actions.close)
-  form.prepend(element('h2', {}, 'New key'), element('label', {}, 'Key', name))
+  form.prepend(
+    element('h2', {}, 'New key', api.tenant() && ` in the tenant ${api.tenant()}`),
+    element('label', {}, 'Key', name),
+    element('label', {}, escapes, 'The name has escapes, such as \\n or \\xff'),
+  )
   name.setSelectionRange(prefix.length, prefix.length)
   queueMicrotask(() => name.focus())
   return [form, problem]

@@ -1,9 +1,12 @@
 // The keys as folders, with the key that is open beside them.
 
+import { problemOf } from '../lib/api.js'
 import { keyText, readKey } from '../lib/bytes.js'
+import { mayDiscard } from '../lib/dialog.js'
 import { button, element, fill, form, select, textInput } from '../lib/dom.js'
 import { address, separators } from '../lib/links.js'
 import { poll } from '../lib/poll.js'
+import { mayWrite, permissions } from '../lib/rights.js'
 import { Folder } from './folder.js'
 import { keyPane, newKeyPane } from './key.js'
 import { watch } from './watch.js'
@@ -18,7 +21,9 @@ export const keysPage = (visit) => new Browser(visit)
 class Browser {
   #prefix = textInput({ class: 'key', placeholder: 'all keys' })
   #separator
-  #folder = new Folder((entry) => (entry.isKey ? this.#open(entry.name) : this.#enter(entry.name)))
+  #folder = new Folder((entry) =>
+    entry.isKey ? mayDiscard() && this.#open(entry.name) : this.#enter(entry.name),
+  )
   #pane = element('section', { class: 'card pane', 'aria-label': 'Key', tabindex: -1 })
   #events = element('div')
   #watchButton = button('Watch', () => this.#setWatching(!this.#watching), {
@@ -36,6 +41,7 @@ class Browser {
       this.#open(key)
     },
     close: () => {
+      if (!mayDiscard()) return
       fill(this.#pane)
       this.#folder.focus()
       this.#setKey('')
@@ -67,13 +73,17 @@ class Browser {
   }
 
   #layout() {
+    const create = button('New key', () => this.#create(), { hidden: true })
+    permissions()
+      .then((rights) => mayWrite(rights), problemOf) // in doubt, the node decides
+      .then((offered) => create.toggleAttribute('hidden', !offered))
     const controls = form(
       () => this.#search(),
       { class: 'toolbar', role: 'search' },
       element('label', {}, 'Keys that begin with', this.#prefix),
       element('label', {}, 'Folders by', this.#separator),
       this.#watchButton,
-      button('New key', () => fill(this.#pane, newKeyPane(this.#prefix.value, this.#actions))),
+      create,
     )
     const list = element(
       'section',
@@ -85,6 +95,10 @@ class Browser {
       element('div', { class: 'heading' }, element('h1', {}, 'Keys'), controls),
       element('div', { class: 'browser' }, list, this.#pane),
     ]
+  }
+
+  #create() {
+    if (mayDiscard()) fill(this.#pane, newKeyPane(this.#prefix.value, this.#actions))
   }
 
   #remember() {
@@ -125,7 +139,7 @@ class Browser {
   }
 
   /**
-   * While the user watches, the list follows the changes, at most once a second.
+   * While the user watches, the list and the open key follow the changes, at most once a second.
    * @param {boolean} on
    */
   #setWatching(on) {
@@ -133,13 +147,19 @@ class Browser {
     this.#watching = on ? new AbortController() : undefined
     this.#watchButton.setAttribute('aria-pressed', `${on}`)
     if (!this.#watching) return fill(this.#events)
-    let isStale = false
-    watch(this.#events, readKey(this.#prefix.value), this.#watching.signal, () => {
-      isStale = true
+    let [isListStale, isKeyStale] = [false, false]
+    watch(this.#events, readKey(this.#prefix.value), this.#watching.signal, (keys) => {
+      isListStale = true
+      isKeyStale ||= !keys || keys.includes(this.#key)
     })
     poll(this.#watching.signal, 1000, async () => {
-      if (!isStale) return
-      isStale = false
+      if (isKeyStale && this.#key && !this.#pane.querySelector('form, [data-earlier]')) {
+        isKeyStale = false
+        if (this.#pane.matches(':focus-within')) this.#pane.focus()
+        fill(this.#pane, keyPane(readKey(this.#key), this.#actions))
+      }
+      if (!isListStale) return
+      isListStale = false
       await this.#folder.reload()
     })
   }

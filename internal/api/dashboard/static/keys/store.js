@@ -1,7 +1,7 @@
 // Reads and writes single keys. Keys go in the body: browsers take "." and ".." out of addresses.
 
 import * as api from '../lib/api.js'
-import { field, toJSON } from '../lib/bytes.js'
+import { compare, field, toJSON } from '../lib/bytes.js'
 
 /**
  * @typedef {Record<'mod_revision' | 'create_revision' | 'version', number> &
@@ -9,12 +9,16 @@ import { field, toJSON } from '../lib/bytes.js'
  */
 
 /**
- * @param {object[]} compare
+ * @param {object[]} conditions
  * @param {object} operation
  * @returns {Promise<{ succeeded: boolean, results: { get: { kvs: Version[] } }[] }>}
  */
-const txn = (compare, operation) =>
-  api.json('v1/txn', {}, { method: 'POST', body: JSON.stringify({ compare, then: [operation] }) })
+const txn = (conditions, operation) =>
+  api.json(
+    'v1/txn',
+    {},
+    { method: 'POST', body: JSON.stringify({ compare: conditions, then: [operation] }) },
+  )
 
 /**
  * Returns a key's current version and value, or undefined if it does not exist.
@@ -27,7 +31,8 @@ export async function read(key) {
 }
 
 /**
- * Writes a key unless somebody else has done so, and reports whether it did.
+ * Writes a key unless somebody else has done so, and reports whether the key now has the value.
+ * So a write can be repeated if its answer was lost.
  * @param {Uint8Array} key
  * @param {Version | undefined} seen undefined if the key did not exist
  * @param {Uint8Array | undefined} value undefined deletes the key
@@ -38,5 +43,14 @@ export async function replace(key, seen, value) {
   const operation = value
     ? { put: { ...name, ...toJSON(value, 'value'), ignore_lease: Boolean(seen) } }
     : { delete: name }
-  return (await txn([unchanged], operation)).succeeded
+  if ((await txn([unchanged], operation)).succeeded) return true
+  const now = (await read(key))?.bytes
+  return now && value ? compare(now, value) === 0 : now === value
 }
+
+/**
+ * Returns the tenant that has a key, or "" if there are no tenants. It may be that of its prefix.
+ * @param {Uint8Array} key
+ */
+export const tenantOf = async (key) =>
+  api.tenant() || api.tenantOf(await api.job('v1/history', { key, limit: 1 }, {}))

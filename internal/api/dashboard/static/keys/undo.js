@@ -6,6 +6,7 @@ import { badge, button, element, fill, note, notice, toolbar } from '../lib/dom.
 import { number, plural } from '../lib/format.js'
 import { keyLink, link } from '../lib/links.js'
 import { failure, progressBar, reportPage } from '../lib/report.js'
+import { mayWrite, permissions } from '../lib/rights.js'
 import { table, tile, tiles } from '../lib/table.js'
 
 /**
@@ -39,10 +40,11 @@ export const undoPage = reportPage({
   async load(parameters, run) {
     const { revision, prefix = '', drop_leases } = Object.fromEntries(parameters)
     const query = { revision, prefix: readKey(prefix), drop_leases }
-    /** @type {Undo} */
+    /** @type {Undo & api.Scope} */
     const plan = await api.job('v1/undo', query, run)
+    const [tenant, writable] = [api.tenantOf(plan), mayWrite(await permissions())]
     const place = element('div', { class: 'stack', tabindex: -1 })
-    const start = button(`Undo revision ${plan.undoes}`, () => carryOut(place, query), {
+    const start = button(`Undo revision ${plan.undoes}`, () => carryOut(place, query, tenant), {
       class: 'primary',
     })
     fill(
@@ -51,9 +53,11 @@ export const undoPage = reportPage({
         ? [
             notice(
               'plain',
-              `This is a preview: the undo would change ${plural(writes(plan), 'key')}.`,
+              `This is a preview: the undo would change ${plural(writes(plan), 'key')}`,
+              tenant && ` in the tenant ${tenant}`,
+              '.',
             ),
-            toolbar(start, link('Cancel', 'changes', {}, 'button')),
+            toolbar(writable && start, link('Cancel', 'changes', {}, 'button')),
           ]
         : notice('plain', `There is nothing to undo of revision ${plan.undoes}.`),
       describe(plan),
@@ -66,13 +70,14 @@ export const undoPage = reportPage({
  * The undo goes on if the user opens another page of the dashboard.
  * @param {HTMLElement} place
  * @param {api.Query} query
+ * @param {string} tenant
  */
-async function carryOut(place, query) {
+async function carryOut(place, query, tenant) {
   const { bar, onProgress } = progressBar()
   fill(place, bar)
   try {
     /** @type {Undo} */
-    const done = await api.job('v1/undo', query, { method: 'POST', onProgress })
+    const done = await api.job('v1/undo', query, { method: 'POST', tenant, onProgress })
     fill(
       place,
       notice(
@@ -86,7 +91,7 @@ async function carryOut(place, query) {
       place,
       failure(e),
       toolbar(
-        button('Try again', () => carryOut(place, query)),
+        button('Try again', () => carryOut(place, query, tenant)),
         note('It skips the keys that are already undone.'),
       ),
     )

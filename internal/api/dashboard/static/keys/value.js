@@ -54,10 +54,18 @@ function indented(json) {
 }
 
 /**
- * Returns a value in the form that suits it best.
- * @param {Uint8Array} bytes
+ * Returns two values in the best form that fits both, and in which they differ.
+ * @param {Uint8Array} before
+ * @param {Uint8Array} after
  */
-export const valueText = (bytes) => Object.values(formsOf(bytes))[0](Infinity)
+export function valueTexts(before, after) {
+  const [a, b] = [formsOf(before), formsOf(after)]
+  for (const name of Object.keys(a).filter((form) => form in b)) {
+    const texts = [a[name](Infinity), b[name](Infinity)]
+    if (texts[0] !== texts[1]) return texts
+  }
+  return ['', '']
+}
 
 /** @param {Uint8Array} bytes */
 export function valueView(bytes) {
@@ -68,6 +76,7 @@ export function valueView(bytes) {
   /** @param {string} name */
   function showAs(name, limit = shownMax) {
     const shown = forms[name](limit)
+    pre.classList.toggle('columns', name === 'Hex')
     fill(pre, shown.slice(0, limit))
     fill(
       more,

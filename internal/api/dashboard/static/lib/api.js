@@ -3,10 +3,13 @@
 
 import { base64, bytesOf, percent } from './bytes.js'
 
-/** @typedef {{ status?: number, code?: string, title?: string, detail?: string }} ProblemJSON */
+/**
+ * @typedef {{ status?: number, code?: string, title?: string, detail?: string, compacted?: number }}
+ *   ProblemJSON
+ */
 /** @typedef {Record<string, Uint8Array | string | number | boolean | null | undefined>} Query */
-/** @typedef {{ method?: string, body?: string, signal?: AbortSignal }} Options */
-/** @typedef {{ restricted?: boolean, omitted_tenants?: number }} Scope */
+/** @typedef {{ method?: string, body?: string, signal?: AbortSignal, tenant?: string }} Options */
+/** @typedef {{ restricted?: boolean, tenant?: string, omitted_tenants?: number }} Scope */
 
 const timeout = 15000
 const storageKey = 'miruvor-session'
@@ -21,6 +24,13 @@ const tenantRoutes = /^v1\/(kv|folders|txn|watch|leases|revision|du|history|undo
 export const tenant = () => new URLSearchParams(location.search).get('tenant') ?? ''
 
 /**
+ * Returns the tenant that has given an answer. It is empty if there are no tenants.
+ * @param {Scope} scope
+ */
+export const tenantOf = (scope) =>
+  scope.tenant || tenant() || (scope.omitted_tenants ? 'default' : '')
+
+/**
  * Opens the keys of a tenant.
  * @param {string} name is empty for none
  */
@@ -32,7 +42,14 @@ export function chooseTenant(name) {
   dispatchEvent(new PopStateEvent('popstate'))
 }
 
-/** Returns the name of who is signed in. */
+/** Leaves a tenant that does not exist. The list of tenants follows, and not another one's keys. */
+export function leaveTenant() {
+  const hash = `#/tenants?${new URLSearchParams({ gone: tenant() })}`
+  history.replaceState(null, '', location.pathname + hash)
+  dispatchEvent(new PopStateEvent('popstate'))
+}
+
+/** Returns the name of who has signed in with a password. */
 export const user = () => session?.user
 
 /** @param {(why: string) => void} listener is called when the node wants a password */
@@ -43,10 +60,11 @@ export function onRefusal(listener) {
 /** An error of a request. It has no status if the node has not answered. */
 export class Problem extends Error {
   /** @param {ProblemJSON} body */
-  constructor({ status, code, title, detail }) {
+  constructor({ status, code, title, detail, compacted }) {
     super(detail || title || `the node answers with status ${status}`)
     this.status = status
     this.code = code
+    this.compacted = compacted
   }
 }
 
@@ -59,9 +77,11 @@ export function problemOf(error) {
   throw error
 }
 
+export const silence = () => new Problem({ detail: `${location.host} does not answer` })
+
 /** @returns {never} */
 function noAnswer() {
-  throw new Problem({ detail: `${location.host} does not answer` })
+  throw silence()
 }
 
 /**
@@ -75,10 +95,11 @@ async function send(path, query, options) {
     .map(
       ([name, v]) => `${name}=${v instanceof Uint8Array ? percent(v) : encodeURIComponent(`${v}`)}`,
     )
+  const asked = options.tenant || (tenantRoutes.test(path) && tenant())
   const headers = {
     'X-Requested-With': 'dashboard', // or the browser itself asks for a password
     ...(session && { Authorization: session.authorization }),
-    ...(tenant() && tenantRoutes.test(path) && { 'Miruvor-Tenant': tenant() }),
+    ...(asked && { 'Miruvor-Tenant': asked }),
     ...options.headers,
   }
   const sentBy = session // a late refusal must not end a newer session
@@ -91,6 +112,7 @@ async function send(path, query, options) {
     refused?.(session ? problem.message : '')
     forget()
   }
+  if (problem.code === 'tenant_not_found' && asked === tenant()) leaveTenant()
   throw problem
 }
 
@@ -108,11 +130,11 @@ export async function json(path, query = {}, options = {}) {
 }
 
 /**
- * Yields each line of an answer in NDJSON. It has no timeout.
+ * Yields each line of an answer in NDJSON. It has no timeout, but tells onData of each sign of life.
  * @template T
  * @param {string} path
  * @param {Query} query
- * @param {Options} options
+ * @param {Options & { onData?: () => void }} options
  * @returns {AsyncGenerator<T>}
  */
 export async function* lines(path, query, options) {
@@ -125,9 +147,19 @@ export async function* lines(path, query, options) {
   for (;;) {
     const { done, value } = await reader.read().catch(noAnswer)
     if (done) return
+    options.onData?.()
     const complete = (rest + value).split('\n')
     rest = complete.pop() ?? ''
-    for (const line of complete.filter(Boolean)) yield JSON.parse(line)
+    for (const line of complete.filter(Boolean)) yield parse(line)
+  }
+}
+
+/** @param {string} line */
+function parse(line) {
+  try {
+    return JSON.parse(line)
+  } catch {
+    throw new Problem({ detail: `an answer of ${location.host} was damaged on its way` })
   }
 }
 
@@ -169,6 +201,16 @@ export async function signIn(name, password) {
     await json('v1/status', {}, { headers })
     session = { user: name, authorization: headers.Authorization }
   }
+}
+
+/** Ends the session on all nodes, and so in each tab that has a copy of it. */
+export async function signOut() {
+  if (session?.authorization.startsWith('Bearer ')) {
+    await json('v1/auth/token', {}, { method: 'DELETE' }).catch((e) => {
+      if (problemOf(e).status !== 401) throw e // else it has ended already
+    })
+  }
+  forget()
 }
 
 export function forget() {

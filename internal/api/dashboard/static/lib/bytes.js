@@ -78,21 +78,34 @@ const short = { '\n': '\\n', '\r': '\\r', '\t': '\\t', '\\': '\\\\' }
  * Writes a key.
  * @param {Uint8Array} bytes
  */
-export function keyText(bytes) {
-  const string = text(bytes)
-  if (string !== undefined) {
-    return string
-      .replace(
-        unseen,
-        (c) =>
-          short[c] ??
-          (c < '\x80' ? `\\x${hex(c.charCodeAt(0))}` : `\\u{${c.codePointAt(0)?.toString(16)}}`),
-      )
-      .replace(/^ | $/g, '\\x20')
+export const keyText = (bytes) =>
+  (escaped(bytes) ?? escapedByCharacter(bytes)).replace(/^ | $/g, '\\x20')
+
+/**
+ * Returns undefined if the bytes are no text.
+ * @param {Uint8Array} bytes
+ */
+const escaped = (bytes) =>
+  text(bytes)?.replace(
+    unseen,
+    (c) =>
+      short[c] ??
+      (c < '\x80' ? `\\x${hex(c.charCodeAt(0))}` : `\\u{${c.codePointAt(0)?.toString(16)}}`),
+  )
+
+/**
+ * Keeps the characters around bytes that are none.
+ * @param {Uint8Array} bytes
+ */
+function escapedByCharacter(bytes) {
+  let string = ''
+  for (let at = 0; at < bytes.length; ) {
+    const length = 1 + [0xc0, 0xe0, 0xf0].filter((first) => bytes[at] >= first).length
+    const character = escaped(bytes.subarray(at, at + length))
+    string += character ?? `\\x${hex(bytes[at])}`
+    at += character ? length : 1
   }
-  return Array.from(bytes, (b) =>
-    b === 0x5c ? '\\\\' : b >= 0x20 && b < 0x7f ? String.fromCharCode(b) : `\\x${hex(b)}`,
-  ).join('')
+  return string
 }
 
 /**
@@ -122,9 +135,9 @@ const long = { n: 10, r: 13, t: 9, '\\': 92 }
  */
 export function readKey(string) {
   const bytes = []
-  const parts = /\\(?:([nrt\\])|x([0-9a-f]{2})|u\{([0-9a-f]{1,6})\})|[^\\]+|\\/giu
+  const parts = /\\(?:([nrt\\])|x([0-9a-fA-F]{2})|u\{([0-9a-fA-F]{1,6})\})|[^\\]+|\\/gu
   for (const [all, letter, byte, point] of string.matchAll(parts)) {
-    if (letter) bytes.push(long[letter.toLowerCase()])
+    if (letter) bytes.push(long[letter])
     else if (byte) bytes.push(parseInt(byte, 16))
     else if (point && parseInt(point, 16) <= 0x10ffff) {
       bytes.push(...encoder.encode(String.fromCodePoint(parseInt(point, 16))))

@@ -17,20 +17,28 @@ export function openDialog(label, content) {
 }
 
 /**
- * @param {import('./dom.js').Child} what
+ * Asks before something that can't be taken back.
+ * @param {string} action
+ * @param {import('./dom.js').Child} question
  * @param {() => void} confirmed
  */
-export const confirmDelete = (what, confirmed) =>
-  openDialog('Delete', (close) => {
+export const ask = (action, question, confirmed) =>
+  openDialog(action, (close) => {
     const agree = () => {
       close()
       confirmed()
     }
     return [
-      element('p', {}, 'Delete ', what, '?'),
+      element('p', {}, question),
       toolbar(
-        button('Delete', agree, { class: 'bad' }),
+        button(action, agree, { class: 'bad' }),
         button('Cancel', close, { autofocus: true }),
       ),
     ]
   })
+
+/** Reports whether the page has text that the user has typed into an editor, and not saved. */
+export const hasDraft = () => Boolean(document.querySelector('form[data-draft]'))
+
+/** Reports whether the editor may go. If it has a draft, the user decides. */
+export const mayDiscard = () => !hasDraft() || confirm('Discard the text that you have not saved?')

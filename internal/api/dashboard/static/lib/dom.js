@@ -98,25 +98,37 @@ export const notice = (tone, ...children) =>
 
 /**
  * Is like fill, but keeps the elements that are there, so that nothing loses the focus or a
- * selection because a number has changed. Of listeners it updates only onclick.
- * @type {(parent: Element, ...children: Child[]) => void}
+ * selection because a number has changed. Of listeners it updates only onclick. An element with
+ * data-id stays that of its ID, so the focus follows a row that moves.
+ * @param {Element} parent
+ * @param {Child[]} children
  */
-export const show = (parent, ...children) => adopt(parent, element('div', {}, children))
+export function show(parent, ...children) {
+  const focused = document.activeElement
+  adopt(parent, element('div', {}, children))
+  if (focused instanceof HTMLElement) focused.focus({ preventScroll: true }) // moving has blurred it
+}
+
+/** @type {(node: Node, place: number) => string} */
+const identity = (node, place) =>
+  `${node.nodeName} ${(node instanceof HTMLElement && node.dataset.id) || place}`
 
 /**
  * @param {Element} old
  * @param {Element} next
  */
 function adopt(old, next) {
-  const [before, after] = [[...old.childNodes], [...next.childNodes]]
-  for (const [i, n] of after.entries()) {
-    const o = before[i]
-    if (!o) old.append(n)
-    else if (o.nodeName !== n.nodeName) o.replaceWith(n)
-    else if (o instanceof Element && n instanceof Element) update(o, n)
-    else if (o.nodeValue !== n.nodeValue) o.nodeValue = n.nodeValue
+  const unused = Map.groupBy([...old.childNodes], identity)
+  const wanted = [...next.childNodes].map((n, i) => {
+    const o = unused.get(identity(n, i))?.shift()
+    if (o instanceof Element && n instanceof Element) update(o, n)
+    else if (o && o.nodeValue !== n.nodeValue) o.nodeValue = n.nodeValue
+    return o ?? n
+  })
+  for (const o of [...unused.values()].flat()) o.remove()
+  for (const [i, n] of wanted.entries()) {
+    if (old.childNodes[i] !== n) old.insertBefore(n, old.childNodes[i] ?? null)
   }
-  for (const o of before.slice(after.length)) o.remove()
 }
 
 /**

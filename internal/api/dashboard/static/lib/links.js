@@ -1,5 +1,6 @@
 // Addresses of the dashboard's own pages, and links to them.
 
+import * as api from './api.js'
 import { keyText, parents } from './bytes.js'
 import { element } from './dom.js'
 
@@ -7,12 +8,19 @@ import { element } from './dom.js'
 
 /**
  * @param {string} page
- * @param {Parameters} parameters empty ones are left out
+ * @param {Parameters} parameters empty ones are left out; without a tenant, that of this page stays
  */
-export function address(page, parameters) {
+export function address(page, { tenant, ...parameters }) {
   const given = Object.entries(parameters).flatMap(([name, v]) => (v ? [[name, `${v}`]] : []))
-  return given.length ? `#/${page}?${new URLSearchParams(given)}` : `#/${page}`
+  const path = `${tenant ? `?tenant=${encodeURIComponent(tenant)}` : ''}#/${page}`
+  return given.length ? `${path}?${new URLSearchParams(given)}` : path
 }
+
+/**
+ * Returns the tenant to link to from a report on all tenants, whose rows omit the default one.
+ * @param {{ tenant?: string }} row
+ */
+export const tenantOfRow = ({ tenant }) => tenant || (api.tenant() && 'default')
 
 /** @type {(label: string, page: string, parameters: Parameters, kind?: string) => HTMLElement} */
 export const link = (label, page, parameters, kind) =>
@@ -21,10 +29,12 @@ export const link = (label, page, parameters, kind) =>
 /**
  * Links to a key, in its folder.
  * @param {Uint8Array} key
+ * @param {string} [tenant]
  */
-export function keyLink(key) {
+export function keyLink(key, tenant) {
   const folder = parents(key, '/').at(-1)
-  return link(keyText(key), 'keys', { prefix: folder && keyText(folder), key: keyText(key) }, 'key')
+  const parameters = { tenant, prefix: folder && keyText(folder), key: keyText(key) }
+  return link(keyText(key), 'keys', parameters, 'key')
 }
 
 /** The characters that can end the name of a folder, with their labels. */

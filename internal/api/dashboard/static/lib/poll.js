@@ -1,6 +1,8 @@
 // Repeats requests while a page is open.
 
 const hiddenPause = 30000
+/** After so many milliseconds without an answer, a page stops showing its content as current. */
+export const patienceMs = 3000
 
 /**
  * Waits for some time, or until the tab is shown or hidden.
@@ -23,11 +25,14 @@ export const pause = (ms) =>
  * @param {AbortSignal} signal
  * @param {number} ms the shortest pause
  * @param {() => Promise<void>} step
+ * @param {() => void} [late] is called if a step takes longer than patienceMs
  */
-export async function poll(signal, ms, step) {
+export async function poll(signal, ms, step, late) {
   while (!signal.aborted) {
     const begin = performance.now()
+    const timer = setTimeout(() => signal.aborted || late?.(), patienceMs)
     await step()
+    clearTimeout(timer)
     await pause(document.hidden ? hiddenPause : Math.max(ms, performance.now() - begin))
   }
 }

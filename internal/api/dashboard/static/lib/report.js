@@ -45,6 +45,7 @@ export const reportPage =
   ({ title, about, filters = [], refreshMs, load }) =>
   ({ main, parameters, signal }) => {
     const answer = element('div', { class: 'stack' })
+    const delay = element('div', { role: 'status' })
     const paused = element('input', { type: 'checkbox' })
     let current = new AbortController()
 
@@ -57,10 +58,18 @@ export const reportPage =
       const step = async () => {
         if (paused.checked) return
         const content = await load(parameters, run).catch(failure)
-        if (!run.signal.aborted) show(answer, content)
+        if (run.signal.aborted) return
+        fill(delay)
+        show(answer, content)
       }
+      const late = () =>
+        fill(
+          delay,
+          notice('warn', `${location.host} has not answered yet. This page is not current.`),
+        )
+      fill(delay)
       fill(answer, bar)
-      if (refreshMs) poll(run.signal, refreshMs, step)
+      if (refreshMs) poll(run.signal, refreshMs, step, late)
       else step()
     }
 
@@ -70,6 +79,7 @@ export const reportPage =
     fill(
       main,
       element('div', { class: 'heading' }, heading, form(start, { class: 'toolbar' }, controls)),
+      delay,
       answer,
     )
     signal.addEventListener('abort', () => current.abort())

@@ -9,22 +9,28 @@ import { compare, field, fromJSON } from './bytes.js'
 
 const validityMs = 10000
 const everything = [permission({ access: 'readwrite' })]
-let known = { user: '', at: 0, permissions: everything }
+/** @type {{ user?: string, at: number, permissions: Permission[] }} */
+let known = { at: 0, permissions: everything }
+
+/**
+ * Asks the node who calls it, since a page sees no client certificate, nor the user of miruvor
+ * dashboard. It returns null if authentication is off.
+ * @returns {Promise<User | null>}
+ */
+export const self = () => api.json('v1/auth/user')
 
 export async function permissions() {
   const user = api.user()
-  if (user === undefined) return everything
   if (known.user !== user || Date.now() - known.at > validityMs) {
-    known = { user, permissions: await permissionsOf(user), at: Date.now() }
+    known = { user, permissions: await permissionsOf(await self()), at: Date.now() }
   }
   return known.permissions
 }
 
-/** @param {string} user */
+/** @param {User | null} user */
 async function permissionsOf(user) {
-  /** @type {User} */
-  const { roles = [], tenant, limited } = await api.json(`v1/users/${encodeURIComponent(user)}`)
-  if (roles.includes('root')) return everything
+  if (!user || user.roles?.includes('root')) return everything
+  const { roles = [], tenant, limited } = user
   if (tenant && !limited && !fromJSON((await ownTenant()) ?? {}, 'prefix')) return everything
   /** @type {(name: string) => Promise<Role>} */
   const role = (name) => api.json(`v1/roles/${encodeURIComponent(name)}`)
@@ -33,10 +39,7 @@ async function permissionsOf(user) {
 
 /** @returns {Promise<import('../tenants/page.js').Tenant | undefined>} */
 export async function ownTenant() {
-  const user = api.user()
-  if (user === undefined) return undefined
-  /** @type {User} */
-  const { tenant } = await api.json(`v1/users/${encodeURIComponent(user)}`)
+  const tenant = (await self())?.tenant
   return tenant ? api.json(`v1/tenants/${tenant}`) : undefined
 }
 
@@ -52,8 +55,11 @@ export function permission(json) {
   }
 }
 
-/** @param {Uint8Array} key */
-export const mayWrite = async (key) =>
-  (await permissions()).some(
-    (p) => p.write && compare(p.start, key) <= 0 && (!p.end || compare(key, p.end) < 0),
+/**
+ * Reports whether some permissions allow to write a key or, without one, any key.
+ * @type {(all: Permission[], key?: Uint8Array) => boolean}
+ */
+export const mayWrite = (all, key) =>
+  all.some(
+    (p) => p.write && (!key || (compare(p.start, key) <= 0 && (!p.end || compare(key, p.end) < 0))),
   )

@@ -31,6 +31,7 @@ export function table(caption, rows, columns) {
       ),
     ),
   )
+  for (const row of body) row.dataset.id = row.firstChild?.textContent ?? ''
   return element(
     'section',
     { class: 'card table', 'aria-label': caption },

@@ -4,7 +4,7 @@ import * as api from '../lib/api.js'
 import { bytesOf, field, keyText } from '../lib/bytes.js'
 import { badge, element } from '../lib/dom.js'
 import { latency, number, plural, size } from '../lib/format.js'
-import { link } from '../lib/links.js'
+import { link, tenantOfRow } from '../lib/links.js'
 import { reportPage } from '../lib/report.js'
 import { bar, empty, table, tile, tiles } from '../lib/table.js'
 import { coverage } from './coverage.js'
@@ -13,7 +13,7 @@ import { coverage } from './coverage.js'
  * @typedef {'requests' | 'reads' | 'writes' | 'errors' | 'events' | 'request_bytes' |
  *   'response_bytes'} Rate
  * @typedef {Record<`${Rate}_per_second` | 'latency_mean_ms' | 'latency_max_ms' | 'watches' |
- *   'watch_lag_revisions', number> & { user?: string, address?: string }} Row
+ *   'watch_lag_revisions', number> & { user?: string, address?: string, tenant?: string }} Row
  * @typedef {Record<(typeof groups)[number]['name'], Row[]> & { total: Row }} Top
  */
 
@@ -95,13 +95,18 @@ function ranking({ name, title, unnamed }, top) {
     const text = keyText(field(row, 'name'))
     if (!text) return element('small', {}, unnamed)
     return name === 'prefixes' || name === 'callers'
-      ? link(text, 'keys', { prefix: text }, 'key')
+      ? link(text, 'keys', { tenant: tenantOfRow(row), prefix: text }, 'key')
       : element('span', { class: 'key' }, text)
   }
   return table(`By ${title.toLowerCase()}`, top[name], [
     [
       title,
-      (r) => [caller(r), label(r), bar([r.requests_per_second], top.total.requests_per_second)],
+      (r) => [
+        caller(r),
+        label(r),
+        r.tenant && element('small', {}, ` in ${r.tenant}`),
+        bar([r.requests_per_second], top.total.requests_per_second),
+      ],
     ],
     ['Requests/s', (r) => number(r.requests_per_second), 'number'],
     ['Writes/s', (r) => r.writes_per_second > 0 && number(r.writes_per_second), 'number'],

@@ -4,7 +4,7 @@ import * as api from '../lib/api.js'
 import { fromJSON, nameText, rangeText } from '../lib/bytes.js'
 import { badge, element, notice } from '../lib/dom.js'
 import { latency, moment, number, plural, size } from '../lib/format.js'
-import { keyLink } from '../lib/links.js'
+import { keyLink, tenantOfRow } from '../lib/links.js'
 import { reportPage } from '../lib/report.js'
 import { bar, empty, swatch, table } from '../lib/table.js'
 import { coverage } from './coverage.js'
@@ -92,8 +92,9 @@ function describe(r) {
   return [
     badge('plain', r.operation),
     ' ',
-    key && keyLink(key),
+    key && keyLink(key, tenantOfRow(r)),
     (from || to) && element('span', { class: 'key' }, rangeText(from ?? new Uint8Array(), to)),
+    r.tenant && (key || from || to) && element('small', {}, ` in ${r.tenant}`),
     detail(facts.filter(Boolean).join(', ')),
     r.error && element('div', { class: 'bad' }, r.error),
   ]

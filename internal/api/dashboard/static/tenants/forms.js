@@ -1,7 +1,7 @@
 // The dialogs that create, change and delete a tenant.
 
 import * as api from '../lib/api.js'
-import { confirmDelete, openDialog } from '../lib/dialog.js'
+import { ask, openDialog } from '../lib/dialog.js'
 import { button, element, fill, form, note, textInput, toolbar } from '../lib/dom.js'
 import { plural } from '../lib/format.js'
 import { failure } from '../lib/report.js'
@@ -22,6 +22,9 @@ const shareLabels = {
 const tell = (label, ...content) =>
   openDialog(label, (close) => [content, toolbar(button('Close', close))])
 
+/** @param {HTMLInputElement} input */
+const isEdited = (input) => input.value !== input.defaultValue
+
 /** @param {Tenant} [tenant] is missing for a new one */
 export function edit(tenant) {
   const title = tenant ? `Change ${tenant.name}` : 'New tenant'
@@ -37,17 +40,30 @@ export function edit(tenant) {
   const problem = element('div')
   const save = element('button', { class: 'primary' }, tenant ? 'Save' : 'Create')
 
-  /** @param {() => void} close */
-  const submit = async (close) => {
-    const body = JSON.stringify({
+  quota.oninput = () =>
+    quota.setCustomValidity(Number(quota.value) * mebibyte < 1 ? 'A quota must be above 0.' : '')
+
+  // Only what the user has changed is sent: others may have changed the rest meanwhile.
+  const changes = async () => {
+    const limits = share.filter(({ input }) => isEdited(input))
+    /** @type {Tenant | undefined | false} */
+    const now = limits.length > 0 && tenant && (await api.json(`v1/tenants/${tenant.name}`))
+    const edited = Object.fromEntries(limits.map(({ key, input }) => [key, Number(input.value)]))
+    return {
       name: tenant ? undefined : name.value.trim(),
       users: user.value ? [user.value] : [],
-      quota_bytes: Math.round(Number(quota.value) * mebibyte),
-      share: Object.fromEntries(share.map(({ key, input }) => [key, Number(input.value)])),
-    })
+      quota_bytes:
+        !tenant || isEdited(quota) ? Math.round(Number(quota.value) * mebibyte) : undefined,
+      share: limits.length ? { ...(now ? now.share : {}), ...edited } : undefined,
+    }
+  }
+
+  /** @param {() => void} close */
+  const submit = async (close) => {
     const [method, path] = tenant ? ['PATCH', `v1/tenants/${tenant.name}`] : ['POST', 'v1/tenants']
     save.disabled = true
     try {
+      const body = JSON.stringify(await changes())
       /** @type {{ user?: string, password?: string }} */
       const result = await api.json(path, {}, { method, body })
       close()
@@ -86,7 +102,7 @@ export async function remove(name) {
     /** @type {Tenant} */
     const { revision, keys } = await api.json(path) // the row may be another shard of that name
     const what = `the tenant ${name} with ${revision ? plural(keys, 'key') : 'all its keys'}`
-    confirmDelete(what, () => api.json(path, {}, { method: 'DELETE' }).catch(fail))
+    ask('Delete', `Delete ${what}?`, () => api.json(path, {}, { method: 'DELETE' }).catch(fail))
   } catch (e) {
     fail(e)
   }

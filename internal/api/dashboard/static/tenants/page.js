@@ -2,7 +2,7 @@
 
 import * as api from '../lib/api.js'
 import { field, keyText, nameText } from '../lib/bytes.js'
-import { badge, button, element, note, toolbar } from '../lib/dom.js'
+import { badge, button, element, note, notice, toolbar } from '../lib/dom.js'
 import { number, size } from '../lib/format.js'
 import { reportPage } from '../lib/report.js'
 import { ownTenant } from '../lib/rights.js'
@@ -27,9 +27,16 @@ export const tenantsPage = reportPage({
     if (own) return table('Your tenant', [own], columns)
     /** @type {{ tenants: Tenant[] }} */
     const { tenants } = await api.json('v1/tenants')
+    /** @param {string} name */
+    const isGone = (name) =>
+      !['', 'default'].includes(name) &&
+      !tenants.some((t) => t.name === name && t.state !== 'deleting')
+    if (isGone(api.tenant())) api.leaveTenant()
+    const gone = parameters.get('gone') ?? ''
     const found = tenants.filter((t) => t.name.includes(parameters.get('name') ?? ''))
     found.sort((a, b) => fullness(b) - fullness(a))
     return [
+      isGone(gone) && notice('warn', `There is no tenant ${gone}.`),
       toolbar(
         button('New tenant', () => edit(), { class: 'primary' }),
         tenants.length > 0 && button('Keys outside all tenants', () => api.chooseTenant('default')),
