@@ -21,6 +21,8 @@ type Readable struct {
 	Elsewhere kv.RangeSet
 	// Retired is the history that the caller may not read.
 	Retired placement.Retired
+	// Note, if not nil, adds a number to the call's event, and to its line in the audit log.
+	Note func(name string, value int64)
 }
 
 // WithReadable calls read with what the caller may read of a range. It returns the error of a Range
@@ -35,6 +37,7 @@ func (k *Keeper) WithReadable(
 	defer func() { err = a.end(err) }()
 	readable, err := k.admitParts(ctx, keys)
 	if err == nil {
+		readable.Note = a.number
 		err = read(readable)
 	}
 	for _, part := range readable.Parts {

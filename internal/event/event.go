@@ -24,6 +24,12 @@ const (
 	StateKey = "state"
 )
 
+// The messages with which a node's run begins and ends. That of a failure begins with Stops.
+const (
+	Started = "started"
+	Stops   = "stops"
+)
+
 // The kinds of events. Each makes an event of the message that has it.
 var (
 	Alarm     = slog.String(KindKey, "alarm")

@@ -80,13 +80,32 @@ func (in *Inspector) Undo(ctx context.Context, req UndoRequest, p *Progress) (*k
 		u.req.Elsewhere = j.readable.Elsewhere
 		u.scope, u.undos = j.scope, &undos{log: undoRecord{j.Cluster}}
 		u.source = &storedSpan{j, &u.req, u.undos}
-		return u.run(ctx)
+		err := u.run(ctx)
+		if j.readable.Note != nil {
+			u.note(j.readable.Note)
+		}
+		return err
 	})
 	if errors.Is(err, kv.ErrCompacted) {
 		err = kv.Because(err, "the keys from before revision %d have been compacted; "+
 			"miruvor undo reads them from the backups", int64(req.Revision))
 	}
 	return u.result(err)
+}
+
+// note tells which revisions the job has undone, and how many keys that has changed.
+func (u *undoJob) note(add func(name string, value int64)) {
+	add("undoes", int64(u.req.Revision))
+	if u.req.Last != u.req.Revision {
+		add("last", int64(u.req.Last))
+	}
+	var changed int64
+	for action, count := range u.counts {
+		if action.Writes() && u.pass == writing {
+			changed += count
+		}
+	}
+	add("changed_keys", changed)
 }
 
 // undoSource tells what a span has changed.

@@ -6,8 +6,6 @@ import (
 	"net"
 	"slices"
 	"time"
-
-	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // tally adds up requests and watches.
@@ -66,7 +64,7 @@ const (
 // rows byCaller have a host.
 type rowKey struct {
 	user, host, name string
-	tenant           kv.ShardID
+	tenant           Tenant
 }
 
 // table has the heaviest rows. A row that was dropped counts from 0 again.
@@ -161,7 +159,7 @@ func (p *period) flush() {
 		if err != nil {
 			host = f.Address
 		}
-		key := func(host, name string) rowKey { return rowKey{f.User, host, name, f.Tenant.Shard} }
+		key := func(host, name string) rowKey { return rowKey{f.User, host, name, f.Tenant} }
 		if f.Tenant.Name != "" {
 			p.tables[byTenant].add(key("", f.Tenant.Name), t)
 		}

@@ -77,6 +77,8 @@ type Row struct {
 	// User and Address are set in Tables.Callers, where Name is the prefix.
 	User    string `json:"user,omitempty"`
 	Address string `json:"address,omitempty"`
+	// Tenant is set in Tables.Prefixes and Tables.Callers, unless it is the default tenant.
+	Tenant string `json:"tenant,omitempty"`
 }
 
 func (t *tally) row(name string, over time.Duration) Row {
@@ -90,10 +92,10 @@ func (t *tally) row(name string, over time.Duration) Row {
 	}
 }
 
-// compareNames orders rows by caller, and then by name.
+// compareNames orders rows by tenant, by caller, and then by name.
 func compareNames(a, b Row) int {
-	return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.Address, b.Address),
-		strings.Compare(a.Name, b.Name))
+	return cmp.Or(strings.Compare(a.Tenant, b.Tenant), strings.Compare(a.User, b.User),
+		strings.Compare(a.Address, b.Address), strings.Compare(a.Name, b.Name))
 }
 
 func (r *Row) add(o Row) {
@@ -181,10 +183,13 @@ func (t *Tables) addPeriod(p *period, v Viewer, over time.Duration) {
 	seesAll := v.User == "" && !v.Chosen
 	for i, rows := range t.byDimension() {
 		for key, counted := range p.tables[i] {
-			if !v.made(key.user, key.tenant) {
+			if !v.made(key.user, key.tenant.Shard) {
 				continue
 			}
 			row := counted.row(key.name, over)
+			if i == byPrefix || i == byCaller {
+				row.Tenant = key.tenant.Name
+			}
 			if i == byCaller {
 				row.User, row.Address = key.user, key.host
 			}
@@ -233,7 +238,7 @@ func withoutRepeats(prefixes []Row) (kept []Row) {
 	for i, r := range prefixes {
 		repeats := i+1 < len(prefixes) && endsFolder(r.Name, len(r.Name)-1) &&
 			prefixes[i+1].User == r.User && prefixes[i+1].Address == r.Address &&
-			strings.HasPrefix(prefixes[i+1].Name, r.Name) &&
+			prefixes[i+1].Tenant == r.Tenant && strings.HasPrefix(prefixes[i+1].Name, r.Name) &&
 			prefixes[i+1].load() >= r.load()*(1-rounding)
 		if !repeats {
 			kept = append(kept, r)

@@ -52,6 +52,9 @@ func (p eventPeers) NodeName(id kv.NodeID) string {
 	return p.Node.NodeName(id)
 }
 
+// TenantName implements eventlog.Cluster.
+func (p eventPeers) TenantName(id kv.ShardID) string { return p.shards.Map().TenantName(id) }
+
 // Ask implements eventlog.Cluster.
 func (p eventPeers) Ask(ctx context.Context, node kv.NodeID, query []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.Timers.Beyond(statusTimeout), errSilent)

@@ -43,10 +43,10 @@ const (
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		if cause := n.cause.Load(); cause != nil {
-			n.log.Info("stops by itself", event.Node, "cause", *cause)
+			n.log.Info(event.Stops+" by itself", event.Node, "cause", *cause)
 			n.monitor.announce(*cause)
 		} else {
-			n.log.Info("stops", event.Node)
+			n.log.Info(event.Stops, event.Node)
 		}
 		closed := make(chan error, 1)
 		go func() {

@@ -130,7 +130,7 @@ func (n *Node) startThreads() error {
 		t.publishDoubt(n.cfg.hooks.clock())
 		t.clock.set(n.cfg.hooks.clock())
 	}
-	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
+	n.log.Info(event.Started, "role", roleName(identity.Role), "workers", count,
 		"timers", n.cfg.Timers.String(),
 		"engine", string(n.dir.Desc.EngineName()), "cache_bytes", n.cfg.blockCacheBytes(),
 		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String(),

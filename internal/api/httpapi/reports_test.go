@@ -14,6 +14,7 @@ import (
 type silentCluster struct{}
 
 func (silentCluster) Answer(string, func([]byte) []byte)       {}
+func (silentCluster) TenantName(kv.ShardID) string             { return "" }
 func (silentCluster) NodeName(kv.NodeID) string                { return "fake" }
 func (silentCluster) KnownRevision() kv.Revision               { return 1 }
 func (silentCluster) TakeSyncs() (mean, longest time.Duration) { return 0, 0 }

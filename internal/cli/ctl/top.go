@@ -216,6 +216,9 @@ func loadLines(by string, rows []meter.Row) []string {
 // rowName returns the name of a row, after its caller if it has one.
 func rowName(r meter.Row) string {
 	name := nameOrNone(r.Name)
+	if r.Tenant != "" {
+		name += " in " + r.Tenant
+	}
 	switch {
 	case r.User != "":
 		return nameOrNone(r.User) + "@" + nameOrNone(r.Address) + " on " + name

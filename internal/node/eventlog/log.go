@@ -15,9 +15,11 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"time"
 
@@ -33,6 +35,8 @@ type Cluster interface {
 	Peers() []kv.NodeID
 	// NodeName returns the name of a node, and for 0 that of this one.
 	NodeName(kv.NodeID) string
+	// TenantName returns the name of the tenant that has a shard, or "".
+	TenantName(kv.ShardID) string
 	// Ask returns what Log.Answer returns on another node, or an error after about a second.
 	Ask(ctx context.Context, node kv.NodeID, query []byte) ([]byte, error)
 	// Now returns the time. It is corrected to the majority's if the node's clock is wrong.
@@ -97,6 +101,10 @@ func (l *Log) Open(c Cluster, file File) error {
 		l.saved.lines++
 	}
 	l.file, l.saved.arrival = file, l.records.arrivals
+	if l.records.lacksStop(c.NodeName(0)) {
+		slog.New(l.Handler(slog.DiscardHandler)).Warn("the stop before was unclean", event.Node,
+			"cause", "the process was killed or has crashed, or the machine has gone down")
+	}
 	return nil
 }
 
@@ -125,6 +133,10 @@ func (l *Log) lock() {
 		r.Run, r.Number, r.Uptime = l.run, l.numbered, m.at.Sub(l.began)
 		r.Time, r.Corrected = now.UTC().Add(m.at.Sub(own)), corrected
 		r.By, r.Node = l.cluster.NodeName(0), l.cluster.NodeName(m.about)
+		shard, _ := strconv.ParseUint(r.Details["shard"], 10, 64) // else it is no tenant's
+		if name := l.cluster.TenantName(kv.ShardID(shard)); name != "" {
+			r.Details["tenant"] = cmp.Or(r.Details["tenant"], name)
+		}
 		l.records.add(r)
 	}
 }

@@ -89,6 +89,8 @@ func (n *testNode) NodeName(id kv.NodeID) string {
 	return id.String()
 }
 
+func (n *testNode) TenantName(id kv.ShardID) string { return map[kv.ShardID]string{7: "shop"}[id] }
+
 func (n *testNode) Ask(_ context.Context, id kv.NodeID, query []byte) ([]byte, error) {
 	if peer := n.net[id].Load(); peer != nil {
 		return peer.events.Answer(query), nil
@@ -133,6 +135,32 @@ func TestEventsOutliveANodeWithAHungDisk(t *testing.T) {
 		// Its replacement counts from 1 again.
 		net.start(t, 1, &memFile{}).Info("started", event.Node)
 		expect(t, second.list().Events[count:], "started[n1]")
+	})
+}
+
+func TestUncleanStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := &memFile{}
+		for _, run := range [][]string{{event.Started, event.Stops}, {event.Started}} {
+			n := new(network).start(t, 1, file)
+			for _, text := range run {
+				n.Info(text, event.Node)
+			}
+			time.Sleep(2 * syncPause)
+			n.stop()
+		}
+		expect(t, new(network).start(t, 1, file).list().Events,
+			"started[n1] stops[n1] started[n1] the stop before was unclean[n1]")
+	})
+}
+
+func TestEventOfAShardNamesItsTenant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(network).start(t, 1, &memFile{})
+		n.Warn("an alarm is raised", event.Alarm, "shard", kv.ShardID(7))
+		if details := n.list().Events[0].Details; details["tenant"] != "shop" {
+			t.Errorf("the details are %v", details)
+		}
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/event"
@@ -143,6 +144,17 @@ func (s *records) forgetRuns() {
 		kept[s.list[i].Run] = true
 	}
 	maps.DeleteFunc(s.seen, func(run runID, _ uint64) bool { return !kept[run] })
+}
+
+// lacksStop reports whether the last run of a node has recorded its start, and no stop.
+func (s *records) lacksStop(node string) bool {
+	for _, r := range slices.Backward(s.list) {
+		isOwn := r.By == node && r.Kind == event.Node.Value.String()
+		if isOwn && (r.Message == event.Started || strings.HasPrefix(r.Message, event.Stops)) {
+			return r.Message == event.Started
+		}
+	}
+	return false
 }
 
 // beyond returns the first records that another node lacks.
