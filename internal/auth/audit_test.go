@@ -274,6 +274,13 @@ func keeperCalls(c *cluster) map[string]keeperCall {
 			_, err := c.here.SignIn(ctx, "alice", "wrong password")
 			return err
 		}, auditLine{Call: "SignIn", User: "alice", Result: "refused"}},
+		"SignOut": {func(ctx context.Context) error {
+			return c.here.SignOut(ctx) // with a password, and no token
+		}, auditLine{Call: "SignOut", User: "root", Result: "failed"}},
+		"Self": {func(ctx context.Context) error {
+			_, _, err := c.here.Self(ctx)
+			return err
+		}, auditLine{Call: "ReadUsers", User: "root", Result: "ok"}},
 		"Change": {func(ctx context.Context) error {
 			return c.here.Change(ctx, auth.AddUser("bob", nil))
 		}, auditLine{Call: "ChangeUsers", User: "root", Result: "ok", Users: "bob"}},

@@ -63,6 +63,17 @@ func (c *call) endControl(err error) error {
 	return c.end(err)
 }
 
+// Self returns the caller, and the tables that have it. It needs no quorum. Both are nil while
+// authentication is disabled.
+func (k *Keeper) Self(ctx context.Context) (self *User, t *Tables, err error) {
+	ctx, a := k.audit(ctx, "ReadUsers")
+	err = k.check(ctx, true, func(u *User, r *rights) error {
+		self, t = u, &r.view.tables
+		return nil
+	})
+	return self, t, a.end(err)
+}
+
 // Viewer returns what the caller may see of a report of the meter: with the role root all
 // requests, else their own. It needs a user, but no quorum. report is the call's name.
 func (k *Keeper) Viewer(ctx context.Context, report string) (v meter.Viewer, err error) {

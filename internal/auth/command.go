@@ -12,7 +12,7 @@ import (
 
 // routineCalls are those of applications and standbys that are not among readingCalls.
 var routineCalls = []string{
-	"LeaseGrant", "LeaseRevoke", "SignIn", "follow the cluster", "hash all keys",
+	"LeaseGrant", "LeaseRevoke", "SignIn", "SignOut", "follow the cluster", "hash all keys",
 }
 
 // isCommand reports whether a call is an administrator's.

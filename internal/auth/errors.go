@@ -46,7 +46,8 @@ var (
 		"sign in: a user name and password, a token, or a client certificate is needed")
 	// ErrSignIn means that the user name or password is wrong.
 	ErrSignIn = kv.Because(kv.ErrUnauthenticated, "the user name or the password is wrong")
-	// ErrToken means that a token is malformed, expired, or older than the user's password.
+	// ErrToken means that a token is malformed, expired, signed out, or older than the user's
+	// password.
 	ErrToken = kv.Because(kv.ErrUnauthenticated, "the token is not valid; sign in again")
 	// ErrTokenRevision means that a JSON Web Token predates a change of users or roles.
 	ErrTokenRevision = kv.Because(kv.ErrUnauthenticated,

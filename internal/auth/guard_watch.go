@@ -189,14 +189,17 @@ func (w *guardedWatches) mayContinue(u *User, r *rights, keys kv.Range) error {
 	return nil
 }
 
-// currentUser returns the current state of the user. The token may have expired since
-// the watches began, but after a change of the password the user has to sign in again.
+// currentUser returns the current state of the user. The token may have expired since the watches
+// began, but after a sign-out or a change of the password the user has to sign in again.
 func (w *guardedWatches) currentUser(v *view) (User, error) {
 	if w.user == nil {
 		ctx, cancel := context.WithTimeout(w.caller, retryInterval) // for a bcrypt slot
 		defer cancel()
 		c, err := w.keeper.caller(ctx, v)
 		return c.User, err
+	}
+	if v.tables.isSignedOut(sessionOf(w.caller).credentials().Token) {
+		return User{}, ErrToken
 	}
 	u, err := v.tables.User(w.user.Name)
 	if err == nil && !bytes.Equal(u.PasswordHash, w.user.PasswordHash) {

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"crypto/rand"
 	"errors"
 	"math"
 	"sync"
@@ -30,6 +31,8 @@ const (
 	claimUser     = "username"
 	claimRevision = "revision"
 	claimExpiry   = "exp"
+	// claimID tells apart the tokens that a user gets in one second, so that one can end alone.
+	claimID = "jti"
 )
 
 func newJWT(method jwt.SigningMethod, signKey, verifyKey any) *JWT {
@@ -46,7 +49,7 @@ func (j *JWT) sign(user string, revision uint64, expiry time.Time) (string, erro
 		return "", ErrVerifyOnly
 	}
 	return jwt.NewWithClaims(j.method, jwt.MapClaims{
-		claimUser: user, claimRevision: revision, claimExpiry: expiry.Unix(),
+		claimUser: user, claimRevision: revision, claimExpiry: expiry.Unix(), claimID: rand.Text(),
 	}).SignedString(j.signKey)
 }
 
@@ -64,6 +67,13 @@ func (j *JWT) verify(token string, now time.Time) (user string, revision uint64,
 		return "", 0, ErrToken
 	}
 	return user, uint64(number), nil
+}
+
+// expiry returns the Unix time at which a valid token expires, 0 for never.
+func (j *JWT) expiry(token string) int64 {
+	claims, _ := j.claims(token) // it is valid
+	seconds, _ := claims[claimExpiry].(float64)
+	return int64(min(seconds, 1<<40))
 }
 
 // caller returns the user of a token.

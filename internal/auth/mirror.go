@@ -28,6 +28,7 @@ func (p Permission) Equal(o Permission) bool { return p.sameKeys(&o) && p.Access
 // their user has a new password.
 func (t *Tables) Mirror(source *Tables) Tables {
 	next := *source
+	next.SignedOut = t.SignedOut
 	if next.Users, next.TokenKey = slices.Clone(source.Users), nil; t.Enabled && next.Enabled {
 		next.TokenKey = t.TokenKey
 	}

@@ -62,6 +62,13 @@ func (r *renewals) renew(t *verifiedToken, now time.Time, ttl time.Duration) boo
 	return true
 }
 
+// storedExpiry returns the time to which any node is known to have extended a token.
+func (r *renewals) storedExpiry(id tokenID) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stored[id]
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

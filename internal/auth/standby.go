@@ -50,7 +50,7 @@ func (r *rights) routeForwarded(q target) (*Tenant, error) {
 // tenants themselves and the key for tokens.
 func (t Tables) ForStandby(m *placement.Map) Tables {
 	t = t.joined(tenancy.NewCatalog(m, t.Tenants)).record(&view{shards: m})
-	t.Tenants, t.Dropped, t.TokenKey = nil, nil, nil
+	t.Tenants, t.Dropped, t.TokenKey, t.SignedOut = nil, nil, nil, nil
 	return t
 }
 

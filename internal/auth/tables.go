@@ -109,6 +109,9 @@ type Tables struct {
 	// TokenKey signs tokens. Enabling authentication creates a new one. Without one, as
 	// after a restore, no token is valid, and the next sign-in creates a key.
 	TokenKey []byte `json:"token_key,omitempty"`
+	// SignedOut has the tokens that have ended before their time. Like TokenKey, it stays in its
+	// cluster.
+	SignedOut map[tokenID]signOut `json:"signed_out,omitempty"`
 }
 
 // IsEmpty reports whether there is no user, role or tenant.
@@ -117,7 +120,7 @@ func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles)+len(t.Tenants
 // Portable returns the tables for a backup, without the token signing key and dropped shards.
 func (t *Tables) Portable() *Tables {
 	portable := *t
-	portable.TokenKey, portable.Dropped = nil, nil
+	portable.TokenKey, portable.SignedOut, portable.Dropped = nil, nil, nil
 	return &portable
 }
 
@@ -178,6 +181,7 @@ func (t *Tables) notePasswords(before *Tables) {
 		old, err := before.User(u.Name)
 		if err != nil || !bytes.Equal(old.PasswordHash, u.PasswordHash) {
 			u.PasswordRevision = t.Revision
+			t.forgetSignOuts(u.Name)
 		}
 	}
 }

@@ -52,7 +52,7 @@ var tenantMethods = map[string]string{
 var tenantRoutes = regexp.MustCompile(`^\w+ /(read|write|update|delete)/` +
 	`|^\w+ /v1/(kv|folders|txn|watch|leases|compact|revision|du|history|undo|alarms|auth/token)` +
 	`|^GET /(|openapi.json|v1/(auth|backup|status|cluster|shards|nodes|nodes/\{\w+\}|slow|top))$` +
-	`|^GET /v1/events$`)
+	`|^GET /v1/(events|auth/user)$`)
 
 // TestTenantIsolation makes every call of every protocol as a tenant. Those that are not listed
 // must be refused. No answer tells of another tenant, and none of these changes. The same holds for
@@ -216,6 +216,10 @@ func (l *landlord) callExamples(token, tenant string) map[string]int {
 			}
 			if strings.HasSuffix(pattern, "/rewind") {
 				path += "?revision=1"
+			}
+			token := token
+			if method == http.MethodDelete && pattern == "/v1/auth/token" {
+				token = "" // the other calls still need it
 			}
 			codes[method+" "+pattern] = l.callRoute(method, path, token, tenant, body)
 		}

@@ -20,7 +20,7 @@ const (
 	shownInTenant
 	// inPath is ofCluster, but accepts the tenant that the path names.
 	inPath
-	// anyTenant has the same answer for all, and changes nothing.
+	// anyTenant has the same answer for all, and changes no tenant.
 	anyTenant
 )
 

@@ -75,6 +75,8 @@ func TestStories(t *testing.T) {
 var quickHashes = auth.Policy{BcryptCost: auth.BcryptCostMin}
 
 type story struct {
+	// token is the last one issued. It replaces {token} in headers.
+	token  string
 	doc    *description
 	fake   *kvfake.Store
 	store  *faultyStore
@@ -199,7 +201,7 @@ func (s *story) request(t *testing.T, d *datadriven.TestData) string {
 		name, value, _ := strings.Cut(lines[0], ": ")
 		lines = lines[1:]
 		if name != "Body" {
-			req.Header.Add(name, value)
+			req.Header.Add(name, strings.ReplaceAll(value, "{token}", s.token))
 			continue
 		}
 		body, err := strconv.Unquote(value)
@@ -232,6 +234,9 @@ func (s *story) request(t *testing.T, d *datadriven.TestData) string {
 	got, err := read(resp.Body)
 	if err != nil {
 		d.Fatalf(t, "%v", err)
+	}
+	if token, ok := bytes.CutPrefix(got, []byte(`{"token":"`)); ok {
+		s.token = strings.TrimSuffix(string(token), "\"}\n")
 	}
 	return s.show(t, d, req, resp, got)
 }

@@ -23,7 +23,8 @@ type userAPI struct{ *api }
 func (a *userAPI) userRoutes() []route {
 	return []route{
 		{"/v1/auth", ofCluster, []method{{"GET", a.getAuth}, {"PUT", a.putAuth}}},
-		{"/v1/auth/token", anyTenant, []method{{"POST", a.postToken}}},
+		{"/v1/auth/token", anyTenant, []method{{"POST", a.postToken}, {"DELETE", a.deleteToken}}},
+		{"/v1/auth/user", ofCluster, []method{{"GET", a.getSelf}}},
 		{"/v1/auth/export", ofCluster, []method{{"GET", a.exportUsers}}},
 		{"/v1/users", ofCluster, []method{{"GET", a.listUsers}}},
 		{userRoute + "{name}", ofCluster, []method{
@@ -149,6 +150,36 @@ func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	setRevision(w.Header(), a.lastSeen(r))
 	return answerLine(w, r, http.StatusOK, kvjson.Token{Token: token})
+}
+
+// deleteToken handles DELETE /v1/auth/token: it ends the token of the request.
+func (a *userAPI) deleteToken(w http.ResponseWriter, r *http.Request) error {
+	if err := requireEmpty(w, r); err != nil {
+		return err
+	}
+	if err := a.users.SignOut(r.Context()); err != nil {
+		return userProblem(err)
+	}
+	setRevision(w.Header(), a.lastSeen(r))
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// getSelf handles GET /v1/auth/user: the caller, who may not know the name in its certificate.
+func (a *userAPI) getSelf(w http.ResponseWriter, r *http.Request) error {
+	if q := parseQuery(r); q.err != nil {
+		return q.err
+	}
+	self, tables, err := a.users.Self(r.Context())
+	if err != nil {
+		return err
+	}
+	setRevision(w.Header(), a.lastSeen(r))
+	if self == nil {
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	return answerJSON(w, r, userJSON(tables, self))
 }
 
 // exportUsers handles GET /v1/auth/export: all users and roles as in a backup, with the

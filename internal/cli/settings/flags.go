@@ -95,7 +95,8 @@ func (f flags) addresses() {
 	f.add(&f.c.Metrics, "metrics", "host:port, or several, for metrics and health checks only;\n"+
 		"without TLS unless it begins with https://")
 	f.add(&f.c.Sites.APIOrigins, "cors-origins",
-		"sites whose pages may call the node from a browser, such as\nhttps://app.example.com")
+		"sites whose pages may call the node from a browser, such as\n"+
+			"https://app.example.com; their names may also open the\ndashboard")
 }
 
 func (f flags) tls() {

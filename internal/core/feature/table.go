@@ -7,16 +7,17 @@ const (
 	Level020 wire.Level = 19
 	Level030 wire.Level = 21
 	Level040 wire.Level = 22
+	Level050 wire.Level = 23
 
 	// Current is the level of this source.
-	Current = Level040
+	Current = Level050
 )
 
 // releases is sorted by level.
 var releases = []struct {
 	level wire.Level
 	name  string
-}{{Level020, "0.2.0"}, {Level030, "0.3.0"}, {Level040, "0.4.0"}}
+}{{Level020, "0.2.0"}, {Level030, "0.3.0"}, {Level040, "0.4.0"}, {Level050, "0.5.0"}}
 
 // The features. Their values are neither stored nor sent.
 const (
@@ -56,6 +57,8 @@ const (
 	Events
 	Comparisons
 	PreparedValues
+
+	SignOuts
 
 	count
 )
@@ -175,5 +178,9 @@ var table = [count]row{
 	},
 	LostTenants: {
 		name: "lost tenants", level: Level040, needs: Members, barsDowngrade: true, format: 5,
+	},
+
+	SignOuts: {
+		name: "signing out", level: Level050, needs: Members, refusal: "a token can be signed out",
 	},
 }
