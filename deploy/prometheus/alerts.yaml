@@ -167,6 +167,13 @@ groups:
           summary: "{{ $labels.instance }} takes long to write its log"
           runbook_url: docs/reference/alerts.md#miruvorslowdisk
 
+      - alert: MiruvorAuditLinesDropped
+        expr: increase(miruvor_audit_dropped_lines_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops lines of its audit log"
+          runbook_url: docs/reference/alerts.md#miruvorauditlinesdropped
+
       - alert: MiruvorReplicaBehind
         expr: min_over_time(miruvor_raft_follower_lag_entries[10m]) > 5000
         for: 5m

@@ -62,7 +62,7 @@ func TestAlertsFire(t *testing.T) {
 var trials = map[string]func(trial){
 	"outage": outage, "disk": badDisk, "link": badLink, "crashes": crashes, "full": full,
 	"overload": overload, "standby": standby, "leases": stuckLeases, "data": badData,
-	"certificate": oldCertificate,
+	"certificate": oldCertificate, "audit": fullAuditDisk,
 }
 
 func outage(t trial) {
@@ -92,6 +92,12 @@ func oldCertificate(t trial) {
 	c.fires("CertificateDue", "CertificateExpires")
 	c.nodes[0].Kill()
 	c.fires("ClusterDown")
+}
+
+func fullAuditDisk(t trial) {
+	c := t.cluster(1, "--audit-log", "/dev/full")
+	c.write("", 100)
+	c.fires("AuditLinesDropped")
 }
 
 func badDisk(t trial) {
