@@ -32,14 +32,14 @@ func (c *Redundancy) Update(answers []overview.Answer) {
 	}
 }
 
-// ReadyPeer returns the peer address of a node that serves, or else a placeholder.
-func (c *Redundancy) ReadyPeer() string {
+// PeersOf returns the peer addresses of all other nodes.
+func (c *Redundancy) PeersOf(owner repair.Owner) (peers []string) {
 	for _, n := range c.Nodes {
-		if n.State == overview.StateReady {
-			return n.Peer
+		if n.Name != owner.Name && n.Peer != "" {
+			peers = append(peers, n.Peer)
 		}
 	}
-	return "ADDRESS"
+	return peers
 }
 
 // Stopped returns the index of a node in Nodes, or an error unless that is down.

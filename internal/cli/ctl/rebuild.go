@@ -18,8 +18,8 @@ const rebuildText = `Replace the damaged data of a stopped node with a copy from
 
 The command first asks the cluster whether the other nodes have all data: every shard
 needs a leader and a quorum of up-to-date replicas without this node. If so, DIR is
-renamed to DIR.aside; nothing else is changed. Then start the node with the same
-settings. It gets its data from the others, and is ready when all of it is there.
+renamed to DIR.aside, and a new DIR has the others' addresses. Then start the node with
+the same settings. It gets its data from them, and is ready when all of it is there.
 
 Delete DIR.aside once the node is ready, and never move it back by hand: that can lose
 data. If it was renamed by mistake, --undo DIR.aside takes it back, unless the others
@@ -72,22 +72,20 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 	if r.undo {
 		return r.putBack(cmd, args[0], owner)
 	}
-	peer := ""
+	var peers []string
 	err = r.await(cmd, func(t *survey.Redundancy) error {
-		peer = t.ReadyPeer()
+		peers = t.PeersOf(owner)
 		return errors.Join(t.WhyNeeded(owner)...)
 	})
 	if err != nil {
 		return err
 	}
-	to, err := repair.SetAside(args[0])
+	to, err := repair.Rebuild(args[0], peers)
 	if err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is now %s\n"+
 		"start %s as before: it gets its data from the other nodes\n", args[0], to, owner.Name)
-	fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: if nodes have ever joined, left or were renamed, "+
-		"%s needs --join %s\n", owner.Name, peer)
 	return err
 }
 

@@ -3,13 +3,14 @@ package datadir
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
 )
 
-// rejoinFile exists from just before a node sets its own data aside, until it is ready again.
-// Without it, the empty directory could found a cluster after a crash. Its first line is the name
-// of the folder for the data, and each further one a peer address.
+// rejoinFile exists from the time at which a node's data is set aside, until it is ready again.
+// Without it, the empty directory could found a cluster. Its first line is the name of the folder
+// for data that is still to be moved, and each further one a peer address.
 const rejoinFile = ".rejoin"
 
 // BeginRejoin records that a node with DivergedFile is to join peers without its data. It returns
@@ -22,7 +23,20 @@ func (d *Dir) BeginRejoin(peers []string) (to string, err error) {
 	return to, d.replaceFile(rejoinFile, []byte(strings.Join(lines, "\n")))
 }
 
-// IsRejoining reports whether BeginRejoin was called, and EndRejoin was not.
+// LeavePeers makes the next node in a directory whose data is set aside join peers. was is the
+// directory from before, whose owner gets what is new.
+func (d *Dir) LeavePeers(peers []string, was fs.FileInfo) error {
+	err := d.make()
+	if err == nil {
+		err = d.replaceFile(rejoinFile, []byte("\n"+strings.Join(peers, "\n")))
+	}
+	if err != nil {
+		return Explain(d.Path, err)
+	}
+	return errors.Join(giveTo(d.Join(rejoinFile), was), giveTo(d.Path, was))
+}
+
+// IsRejoining reports whether a rejoin has begun, and EndRejoin was not called.
 func (d *Dir) IsRejoining() bool { return d.exists(rejoinFile) }
 
 // ContinueRejoin comes before a start. It moves what is left of the data, and returns the peers to

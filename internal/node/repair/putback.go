@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -51,6 +52,12 @@ func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err
 	}
 	if err := reinstate(files, aside, copies, incarnationsOf(d.Path)); err != nil {
 		return d.Path, "", err
+	}
+	if err := d.EndRejoin(); err != nil {
+		return d.Path, "", datadir.Explain(d.Path, err)
+	}
+	if !within {
+		_ = syscall.Rmdir(d.Path) // it goes only if it is empty, as Rebuild has left it
 	}
 	switch names, err := d.ListMovable(); {
 	case errors.Is(err, fs.ErrNotExist), err == nil && within && len(names) == 0:

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -37,6 +39,23 @@ func OwnerOf(dir string) (Owner, error) {
 // beside the old one. If it can't be renamed, as a mount point or one with other programs' files,
 // the node's files move to a hidden directory in it. The next node there starts without data.
 func SetAside(dir string) (to string, err error) { return SetAsideFS(vfs.Default, dir) }
+
+// Rebuild is SetAside, and makes the next node in dir join peers, whatever its settings say.
+func Rebuild(dir string, peers []string) (to string, err error) {
+	d := &datadir.Dir{Path: filepath.Clean(dir), FS: vfs.Default}
+	was, err := os.Stat(d.Path)
+	if err != nil {
+		return "", datadir.Explain(dir, err)
+	}
+	if to, err = SetAside(dir); err != nil {
+		return "", err
+	}
+	if err := d.LeavePeers(peers, was); err != nil {
+		return to, fmt.Errorf("%s is now %s, but its node needs --join %s: %w", dir, to,
+			strings.Join(peers, ","), err)
+	}
+	return to, nil
+}
 
 // SetAsideFS is SetAside on any file system.
 func SetAsideFS(files vfs.FS, dir string) (to string, err error) {
