@@ -98,9 +98,12 @@ func (c *promoteCommand) isMisdirected(r *follow.Result) bool {
 }
 
 func describeEarlier(follower string, r *follow.Result) string {
-	text := follower + " is the primary already"
+	text := follower + " is the primary already: it was promoted"
+	if r.Revision > 0 {
+		text += fmt.Sprintf(" after revision %d", int64(r.Revision))
+	}
 	if at := r.Earlier.At; !at.IsZero() {
-		text += ", since " + at.Local().Format(time.DateTime+" MST")
+		text += " at " + at.Local().Format(time.DateTime+" MST")
 	}
 	return text
 }
