@@ -44,10 +44,10 @@ func putUntilFailed(t *testing.T, s *Server) (acknowledged int, failure error) {
 
 func TestDiskFailuresComeByErr(t *testing.T) {
 	for name, fault := range map[string]faultfs.Fault{
-		"log sync":   {Ops: faultfs.Sync, Files: "/log/", Errno: syscall.EIO},
-		"table sync": {Ops: faultfs.Sync, Files: ".sst", Errno: syscall.EIO},
-		"full disk":  {Ops: faultfs.Space, Files: ".sst", Errno: syscall.ENOSPC},
-		"manifest":   {Ops: faultfs.Sync, Files: "MANIFEST", Errno: syscall.EIO},
+		"log sync":    {Ops: faultfs.Sync, Files: "/log/", Errno: syscall.EIO},
+		"table sync":  {Ops: faultfs.Sync, Files: ".sst", Errno: syscall.EIO},
+		"table write": {Ops: faultfs.Write, Files: ".sst", Errno: syscall.EROFS},
+		"manifest":    {Ops: faultfs.Sync, Files: "MANIFEST", Errno: syscall.EIO},
 	} {
 		t.Run(name, func(t *testing.T) {
 			staysBlocked := name == "manifest" // see the description of the package

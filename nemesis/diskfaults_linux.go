@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -117,8 +115,6 @@ func mountSmall(dir string) error {
 type fullDisk struct {
 	node int
 	left int64
-	// restart makes all nodes restart before alarms are cleared.
-	restart bool
 }
 
 // ballastName is a file that the nodes do not know.
@@ -164,69 +160,7 @@ func (f *fullDisk) end(ctx context.Context, a *faultyCluster) error {
 		a.observe("%s has ended of its full disk", p.name)
 	}
 	p.ExpectExit(false)
-	if err := a.restart(f.node, 0); err != nil {
-		return err
-	}
-	if f.restart {
-		if err := a.remember(ctx); err != nil {
-			return err
-		}
-	}
-	return a.disarm(ctx)
-}
-
-// remember kills and restarts all nodes. The alarms must outlast that, since nobody has
-// cleared them.
-func (a *faultyCluster) remember(ctx context.Context) error {
-	before, err := a.everybody.Alarms(ctx)
-	if err != nil || len(before) == 0 {
-		return nil // the alarms are unknown
-	}
-	if err := errors.Join(restartAll{}.begin(ctx, a), restartAll{}.end(ctx, a)); err != nil {
-		return err
-	}
-	if err := a.awaitReady(ctx, readyMax); err != nil {
-		return err
-	}
-	after, err := a.everybody.Alarms(ctx)
-	for _, alarm := range before {
-		if err == nil && !slices.Contains(after, alarm) {
-			return fmt.Errorf("alarm %+v is gone after a restart, of %+v there is %+v", alarm,
-				before, after)
-		}
-	}
-	a.observe("all nodes were killed, and remember %d alarms", len(before))
-	return nil
-}
-
-// disarmMax is the time limit for clearing the alarms.
-const disarmMax = 30 * time.Second
-
-// disarm clears alarms, as an operator would, until there are none.
-func (a *faultyCluster) disarm(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, disarmMax)
-	defer cancel()
-	seen := false
-	for quiet := 0; quiet < 3; {
-		wait(ctx, 300*time.Millisecond) // a node measures its disk every 200 ms
-		if ctx.Err() != nil {
-			return fmt.Errorf("alarms can't be disarmed within %v", disarmMax)
-		}
-		raised, err := a.everybody.Alarms(ctx)
-		switch {
-		case err != nil:
-			quiet = 0
-		case len(raised) == 0:
-			quiet++
-		default:
-			seen, quiet = true, 0
-			_, _ = a.everybody.ClearAlarms(ctx, kv.Alarm{})
-		}
-	}
-	if seen {
-		a.observe("alarms were disarmed")
-	}
-	return nil
+	return a.restart(f.node, 0)
 }
 
 // clocks makes the clocks of nodes jump, or drift until the end.

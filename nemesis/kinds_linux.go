@@ -157,14 +157,13 @@ func drawSlowDisk(d *draw) fault {
 func drawFailingFsync(d *draw) fault {
 	f := faultfs.Fault{Ops: faultfs.Sync, Errno: syscall.EIO, Times: 1, Files: "/log/"}
 	if d.chance(3) {
-		f.Ops |= faultfs.Write
-		f.Errno = syscall.ENOSPC
+		f.Errno = syscall.ENOSPC // a write would wait for space, but a sync is never repeated
 	}
 	return &disk{name: "failing disk", victims: d.one(), fault: f, ends: true}
 }
 
 func drawFullDisk(d *draw) fault {
-	f := &fullDisk{node: d.nodes - 1 - d.IntN(d.small), restart: d.chance(2)}
+	f := &fullDisk{node: d.nodes - 1 - d.IntN(d.small)}
 	if d.chance(2) {
 		f.left = 1 << (14 + d.IntN(12)) // 16 KiB to 32 MiB
 	}

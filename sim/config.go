@@ -156,6 +156,8 @@ type Faults struct {
 	// Hold delays a node's writes, as if its engine or its log were behind; at times it
 	// refuses entries from leaders too.
 	Hold time.Duration
+	// Fill leaves a disk only its reserve, or less.
+	Fill time.Duration
 	// Down is the mean time that a crashed node stays away, if not 300 ms.
 	Down time.Duration
 	MapChanges
@@ -262,6 +264,9 @@ func Random(seed uint64) Config {
 		cfg.ReadMode = replica.ReadQuorum
 	}
 	cfg.Faults.PutBack = 0.4
+	if seed%13 == 12 {
+		cfg.Faults.Fill = cfg.Faults.Partition
+	}
 	cfg.Load.Watchers = max(0, rng.IntN(5)-1)
 	cfg.Load.Alarmers = max(0, rng.IntN(4)-1)
 	if rng.IntN(3) == 0 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
@@ -31,6 +32,7 @@ type disk struct {
 	// began is the start of the current group, and took the time of the slowest since measure.
 	began Time
 	took  time.Duration
+	room  health.Room
 }
 
 // job is a save, and the thread to notify when it is done. The zero job only makes the log write.

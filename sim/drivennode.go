@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/watch"
@@ -119,6 +120,9 @@ func (n *Node) Resume() {
 
 // StallDisk stops the node's log writes until it is called with false.
 func (n *Node) StallDisk(stalled bool) { n.n.disk.stalled = stalled }
+
+// SetRoom sets the free space of the node's disk, until its process ends.
+func (n *Node) SetRoom(room health.Room) { n.n.setRoom(room) }
 
 // SlowDisk sets the time that a sync of the log takes.
 func (n *Node) SlowDisk(takes time.Duration) { n.n.disk.syncTakes = takes }

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -43,6 +44,7 @@ func (c *faults) scheduleFaults() {
 		{f.Merge, c.mapChanges.merge},
 		{f.Absence, c.beginAbsence},
 		{c.cfg.Tenants.Change, c.mapChanges.changeTenants},
+		{f.Fill, c.fillSomebody},
 	}
 	c.scheduleUpgrades()
 	c.instances = make([]int, len(kinds))
@@ -502,6 +504,7 @@ func (c *faults) heal() {
 		c.root.history.Healed = max(c.root.history.Healed, n.disk.stalledUntil)
 		n.crashAfter, n.disk.stalledUntil = 0, 0
 		n.hold(false, false)
+		c.fill(n, health.RoomAmple)
 		if n.state == down {
 			n.start()
 		}

@@ -82,7 +82,7 @@ func (m *monitor) round() {
 
 func (m *monitor) measure() *health.Measured {
 	n, c := m.node, m.node.c
-	in := &health.Measured{Election: n.timers.Election()}
+	in := &health.Measured{Election: n.timers.Election(), Room: n.disk.room}
 	in.Disks[health.LogDisk] = n.disk.measure()
 	for _, id := range c.order {
 		in.Members = append(in.Members, health.Member{

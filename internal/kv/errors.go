@@ -33,7 +33,7 @@ var (
 	ErrLeaseExists = errors.New("lease already exists")
 	// ErrLeaseTTLTooLarge is a time to live above LeaseTTLMax.
 	ErrLeaseTTLTooLarge = errors.New("too large lease TTL")
-	// ErrNoSpace rejects a write that needs space while some node is out of it; see Alarm.
+	// ErrNoSpace rejects a write for which a shard has no room; see AlarmNoSpace.
 	ErrNoSpace = errors.New("database space exceeded")
 	// ErrFenced refuses a request because another cluster has taken over from this one.
 	ErrFenced = errors.New("the cluster is fenced: another one has taken over")

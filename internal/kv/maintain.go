@@ -11,8 +11,9 @@ import (
 type AlarmKind uint8
 
 const (
-	// AlarmNoSpace: a node is out of space. Puts and lease grants are refused in its
-	// shards until it is cleared (ErrNoSpace).
+	// AlarmNoSpace: a node is over its quota, so its shards refuse puts and lease grants until
+	// the alarm is cleared (ErrNoSpace). It is also listed for a full disk, for as long as that
+	// leaves a shard without a majority that has room.
 	AlarmNoSpace AlarmKind = 1
 	// AlarmCorrupt: a node's data is damaged.
 	AlarmCorrupt AlarmKind = 2

@@ -157,7 +157,7 @@ func (n *Node) TenantStates(tenant kv.ShardID) (states []kv.TenantState) {
 	}
 	for i := range states {
 		s := &states[i]
-		all := n.withFullNodes(s.Shard.ID, s.Alarms)
+		all := addAlarms(s.Alarms, n.spaceAlarmsOf(s.Shard.ID))
 		s.Alarms, s.Inherited = all, len(all)-len(s.Alarms)
 	}
 	return states

@@ -21,8 +21,9 @@ const (
 // heartbeats. Background work slows down before that, but if a disk is full, the sweep has to
 // free it soon.
 func (t *thread) updateBackpressure() {
-	t.worker.Replicas().SetDiskFull(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
-	lag, waiting := engine.Lag(t.node.space.engineLag.Load()), t.node.writer.Waiting()
+	space := t.node.space
+	t.worker.Replicas().SetRoom(space.room(), space.overQuota.Load() || len(space.alarms()) > 0)
+	lag, waiting := engine.Lag(space.engineLag.Load()), t.node.writer.Waiting()
 	t.worker.Replicas().SetStrained(lag >= engine.Strained)
 	t.pressure.Store(uint32(t.worker.Replicas().Pressure()))
 	t.shedding = waiting >= logFullBytes

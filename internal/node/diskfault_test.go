@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -122,26 +124,41 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 	}
 }
 
-// TestDiskThatFillsUp fills the disk without a warning to the node. The node stops with
-// an explanation, does not start again before there is room, and then has everything.
+// TestDiskThatFillsUp fills the disk to its last byte, without a warning to the node. The node
+// refuses puts, and goes on by itself once there is room. It does not start on such a disk.
 func TestDiskThatFillsUp(t *testing.T) {
 	t.Parallel()
-	disk := vfs.NewCrashableMem()
-	faulty := faultfs.New(disk, 1)
-	n := startOn(t, faulty)
-	faulty.Inject(faultfs.Fault{Ops: faultfs.Space, Errno: syscall.ENOSPC})
-	count, failure := putUntilFailed(t, n, 0)
-	if !errors.Is(failure, syscall.ENOSPC) || !strings.Contains(failure.Error(), "df -i") {
-		t.Errorf("the node failed with %v", failure)
+	for _, files := range []string{"/log/", ".sst", "MANIFEST"} {
+		disk := vfs.NewCrashableMem()
+		faulty := faultfs.New(disk, 1)
+		n := startOn(t, faulty)
+		count, _ := putAll(t.Context(), n, 0, 1)
+		full := faulty.Inject(faultfs.Fault{
+			Ops: faultfs.Space, Files: files, Errno: syscall.ENOSPC,
+		})
+		var writing sync.WaitGroup
+		writing.Go(func() { _ = n.engine.Flush() })
+		writing.Go(func() {
+			long := kv.PutRequest{Key: []byte("long"), Value: noise(mib)}
+			_, _ = kv.Put(t.Context(), n, long)
+		})
+		isFull := func() bool { return n.Findings().Has(1, health.DiskFull) }
+		poll(t.Context(), pollPause, func() bool { return isFull() || n.cause.Load() != nil })
+		if _, err := putAll(t.Context(), n, count, 1); !errors.Is(err, kv.ErrNoSpace) {
+			t.Fatalf("%s: a put gets %v", files, err)
+		}
+		again := faultfs.New(disk.CrashClone(vfs.CrashCloneCfg{}), 1)
+		again.Inject(faultfs.Fault{Ops: faultfs.Space, Errno: syscall.ENOSPC})
+		if _, err := Start(savedDirConfig(again, 3)); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("%s: started on a full disk: %v", files, err)
+		}
+		faulty.Lift(full)
+		writing.Wait()
+		poll(t.Context(), pollPause, func() bool { return !isFull() })
+		if _, err := putAll(t.Context(), n, count, 1); err != nil {
+			t.Fatalf("%s: with room, a put gets %v", files, err)
+		}
 	}
-	left := disk.CrashClone(vfs.CrashCloneCfg{})
-	again := faultfs.New(left, 1)
-	full := again.Inject(faultfs.Fault{Ops: faultfs.Space, Errno: syscall.ENOSPC})
-	if _, err := Start(savedDirConfig(again, 3)); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("started on a full disk: %v", err)
-	}
-	again.Lift(full)
-	wantCount(t, startOn(t, again), count)
 }
 
 // TestIdleNodeNoticesItsDisk takes the disk from a node that has nothing to write, or one

@@ -21,7 +21,7 @@
 //	clusterAdmin    changes of the map that administrators ask for
 //	statusRounds    the status of all nodes
 //	snapshotSender  snapshots of shards, sent and received
-//	space           free space on the disk, and the alarm when there is none
+//	space           free space on the disk, and the alarm of the quota
 //
 // Goroutines: one thread for each worker, the ticker, the log's writer, the transport's, one
 // each for hub, membership, mapKeeper, statusRounds, space and scheduled backups, one for each

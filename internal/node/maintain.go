@@ -20,9 +20,9 @@ func (s *store) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 		return nil, err
 	}
 	if s.tenant.IsTenant() {
-		return s.withFullNodes(s.tenant, known.Raised), nil
+		return addAlarms(known.Raised, s.spaceAlarmsOf(s.tenant)), nil
 	}
-	return known.Raised, nil
+	return s.withDiskAlarms(known.Raised), nil
 }
 
 // RaiseAlarm implements kv.Maintainer. The error may be kv.ErrUncertain.
@@ -31,7 +31,7 @@ func (s *store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 }
 
 // ClearAlarm implements kv.Maintainer. The error may be kv.ErrUncertain. A node
-// that still has no room raises its alarm again.
+// that is still over its quota raises its alarm again.
 func (s *store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
 	return s.changeAlarm(ctx, &wire.Alarm{Op: wire.AlarmClear, Alarm: a})
 }

@@ -90,7 +90,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(tenantCount, float64(len(c.n.shards.Map().Tenants)))
 	out.safety(ctx, c.n)
 	out.space(c.n.space)
-	out.alarms(c.n.alarms())
+	out.alarms(c.n.withDiskAlarms(c.n.alarms()))
 	out.backups(c.n.backups, c.n.cfg.Backups.Every)
 	for _, p := range c.n.transport.Peers() {
 		out.peer(&p)
@@ -268,7 +268,7 @@ func (s sink) space(sp *space) {
 	s.put(spaceQuota, float64(m.quotaBytes))
 	s.put(spaceFree, float64(m.freeBytes))
 	s.put(spaceReserve, float64(m.reserveBytes))
-	s.put(spaceFull, number(sp.full.Load()))
+	s.put(spaceFull, number(sp.overQuota.Load() || sp.room() != health.RoomAmple))
 }
 
 func (s sink) alarms(raised []kv.Alarm) {

@@ -202,9 +202,9 @@ var (
 	spaceFree = declare("storage_free_bytes",
 		"Free bytes of the data directory's file system, 0 if there is none.")
 	spaceReserve = declare("storage_reserve_bytes",
-		"This node refuses writes when fewer bytes than this are free.")
+		"This node's disk counts as full when fewer bytes than this are free.")
 	spaceFull = declare("storage_full",
-		"1 while this node has no space left and refuses puts, else 0.")
+		"1 while this node's disk is full or its quota is exceeded, else 0.")
 	alarmRaised = declare("alarm",
 		"1 for each alarm of the cluster that this node knows of.", "node", "kind")
 )

@@ -98,12 +98,15 @@ func (m *monitor) run() {
 func (m *monitor) tick() (roundDue bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.core.Tick(m.node.cfg.hooks.clock())
+	// Puts are refused by the findings, and a disk can't wait a second for them.
+	return m.core.Tick(m.node.cfg.hooks.clock()) || m.core.Facts().Room != m.node.space.room()
 }
 
 func (m *monitor) measure() *health.Measured {
 	n := m.node
-	in := &health.Measured{Election: n.cfg.Timers.Election(), Members: m.members()}
+	in := &health.Measured{
+		Election: n.cfg.Timers.Election(), Members: m.members(), Room: n.space.room(),
+	}
 	log := health.Writes{Waiting: n.writer.Busy()}
 	log.Mean, log.Longest = n.writer.TakeSmallSyncs()
 	in.Disks[health.LogDisk] = n.disks.log.measure(log)

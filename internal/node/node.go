@@ -121,6 +121,7 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	r.wall.offset = r.cfg.hooks.wallOffset
+	r.roomWaits.pause = func() bool { return sleep(r.stopping, spacePause) }
 	n.space = &space{resources: r}
 	n.monitor = &monitor{node: n}
 	n.membership = newMembership(r)
@@ -212,6 +213,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 
 // run starts the goroutines of an open node.
 func (n *Node) run() {
+	n.roomWaits.enabled.Store(true)
 	if n.cfg.CompareAtStart && n.membership.restarted && len(n.nodes()) > 1 {
 		n.comparer.unchecked.Store(true)
 		n.running.Go(n.compareAtStart)

@@ -22,8 +22,8 @@ const (
 	noRoomPause = 5 * time.Minute
 )
 
-// snapshotRoom keeps snapshots from filling the disk, which would stop the puts of the whole
-// cluster. The size of a snapshot is known only at its end.
+// snapshotRoom keeps snapshots from filling the disk, which would make the node fail. The size
+// of a snapshot is known only at its end.
 type snapshotRoom struct {
 	// measure returns the free space and the reserve, both 0 without a file system.
 	measure func() (freeBytes, reserveBytes int64)

@@ -7,16 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// space measures the node's free disk space. While there is none, the node raises
-// kv.AlarmNoSpace, and all nodes refuse the puts and lease grants that it would store. They
-// must not reach the log and the engine, which can't work with a full disk. The reserve
-// is for requests that were admitted before, and for deletes and compactions.
+// space measures the node's disk space. The monitor reports a full disk, which makes the node a
+// failed one until it has room again (decision 11). Above its quota the node raises
+// kv.AlarmNoSpace, and all nodes refuse the puts and lease grants that it would store.
 type space struct {
 	*resources
 	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
@@ -29,15 +29,14 @@ type space struct {
 	alarmSeen time.Time
 	refused   atomic.Bool
 
-	// full is true if this node has no space left. Every write reads it.
-	full atomic.Bool
+	// overQuota is true if this node has replicas, and exceeds its quota. Every write reads it.
+	overQuota atomic.Bool
 	// last is the last measurement.
 	last atomic.Pointer[measurement]
 	// engineLag is the last engine.Lag. behindCount counts the measurements of engine.Behind.
 	engineLag   atomic.Int32
 	behindCount atomic.Int64
-	// logged is true if the lack of space has been logged, and not yet its end. Only
-	// space.run uses it.
+	// logged is true if the excess has been logged, and not yet its end. Only space.run uses it.
 	logged bool
 
 	defragmentation defragmentation
@@ -54,6 +53,7 @@ type measurement struct {
 	freeBytes, reserveBytes int64
 	// totalBytes is the size of that file system, diskUsedBytes what all programs store there.
 	totalBytes, diskUsedBytes int64
+	level                     health.Room
 }
 
 const (
@@ -77,14 +77,23 @@ func (s *space) measure(d *datadir.Dir, e engine.Engine, quotaBytes int64) *meas
 			m.diskUsedBytes = int64(v.UsedBytes)
 		}
 	}
+	m.level = health.RoomOf(m.freeBytes, m.reserveBytes, s.room())
 	s.last.Store(m)
 	// Nothing that clients write is stored on a node without a replica.
-	s.full.Store(m.full() && len(s.raftlog.Groups()) > 0)
+	s.overQuota.Store(m.overQuota() && len(s.raftlog.Groups()) > 0)
 	return m
 }
 
-func (m *measurement) full() bool {
-	return m.overQuota() || m.freeBytes < m.reserveBytes
+// room returns the room of the last measurement, unless a write waits for space. That write may
+// block the next measurement, which would not show a lack of inodes either.
+func (s *space) room() health.Room {
+	if s.roomWaits.waiting.Load() > 0 {
+		return health.RoomSpent
+	}
+	if m := s.last.Load(); m != nil {
+		return m.level
+	}
+	return health.RoomAmple
 }
 
 // overQuota leaves out garbage: the engine decides when it frees that, and needs more space
@@ -93,11 +102,7 @@ func (m *measurement) overQuota() bool { return m.quotaBytes > 0 && m.inUseBytes
 
 // reason returns why writes are refused, with advice.
 func (m *measurement) reason() string {
-	switch {
-	case m.freeBytes < m.reserveBytes:
-		return "disk almost full: writes are refused. Delete keys, then run miruvor compact and " +
-			"miruvor alarm disarm, or enlarge the disk"
-	case m.full():
+	if m.overQuota() {
 		return "quota reached: writes are refused. Delete keys, then run miruvor compact and " +
 			"miruvor alarm disarm, or raise quota-backend-bytes"
 	}
@@ -114,7 +119,7 @@ func (s *space) run() {
 		}
 		s.measureLag()
 		m := s.update()
-		if m.overQuota() && m.freeBytes >= m.reserveBytes && i%int(flushPause/spacePause) == 0 {
+		if m.overQuota() && m.level == health.RoomAmple && i%int(flushPause/spacePause) == 0 {
 			_ = s.engine.Flush() // an engine whose flush fails stops the node
 		}
 		select {
@@ -125,18 +130,18 @@ func (s *space) run() {
 	}
 }
 
-// update measures the disk space, and raises the alarm while there is none. An
+// update measures the disk space, and raises the alarm while the quota is exceeded. An
 // administrator has to clear the alarm.
 func (s *space) update() *measurement {
 	m := s.measure(s.dir, s.engine, s.cfg.QuotaBytes)
-	full := s.full.Load()
+	full := s.overQuota.Load()
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)
 	if raised {
 		s.noteAlarm()
 	}
-	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised || s.staysDisarmed(m) {
+	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised || s.staysDisarmed() {
 		return m
 	}
 	ctx, cancel := context.WithTimeout(s.stopping, s.cfg.Timers.Duration(alarmTimeout))
@@ -158,10 +163,9 @@ func (s *space) noteAlarm() {
 const disarmedMax = 5 * time.Second
 
 // staysDisarmed reports whether it is too early to raise the quota's alarm again. etcd does so only
-// at the next write, and scripts check that it is gone. A full disk can't wait.
-func (s *space) staysDisarmed(m *measurement) bool {
-	return s.cfg.Cluster.AsEtcd && m.freeBytes >= m.reserveBytes && !s.refused.Load() &&
-		time.Since(s.alarmSeen) < disarmedMax
+// at the next write, and scripts check that it is gone.
+func (s *space) staysDisarmed() bool {
+	return s.cfg.Cluster.AsEtcd && !s.refused.Load() && time.Since(s.alarmSeen) < disarmedMax
 }
 
 // replacedWait is how long after its start a node may take to delete replicas that others have now.
@@ -177,7 +181,7 @@ func (s *space) mayBeReplaced() bool {
 		(!s.isMapCurrent() || len(s.shardsOf(s.self.ID)) == 0)
 }
 
-// logChange logs once that the node has run out of space, and once that there is space
+// logChange logs once that the node has exceeded its quota, and once that there is space
 // again and the alarm is cleared.
 func (s *space) logChange(log *slog.Logger, m *measurement, lacking bool) {
 	if s.logged == lacking {

@@ -8,21 +8,20 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// checkRoom refuses a write that a full node would store. shards returns those that it writes, and
-// is called only if a node is full.
+// checkRoom refuses a write for which a shard has no room. shards returns those that it writes, and
+// is called only if a node has a fault.
 func (s *store) checkRoom(shards func(*placement.Map) []kv.ShardID) error {
-	isStoredOn := func(node kv.NodeID) bool {
-		return slices.ContainsFunc(shards(s.routes()), func(id kv.ShardID) bool {
-			return s.isStoppedBy(id, node)
-		})
+	isOverQuota := s.space.overQuota.Load()
+	if !isOverQuota && len(s.alarms())+len(s.Findings()) == 0 {
+		return nil
 	}
-	if s.space.full.Load() && isStoredOn(s.self.ID) {
-		s.space.refused.Store(len(s.alarms()) == 0)
-		return s.noSpace(s.self.ID)
-	}
-	for _, a := range s.alarms() {
-		if a.Kind == kv.AlarmNoSpace && isStoredOn(a.Node) {
-			return s.noSpace(a.Node)
+	for _, shard := range shards(s.routes()) {
+		if isOverQuota && s.isStoppedBy(shard, s.self.ID) {
+			s.space.refused.Store(len(s.alarms()) == 0)
+			return s.noSpace(s.self.ID)
+		}
+		if stopping := s.spaceAlarmsOf(shard); len(stopping) > 0 {
+			return s.noSpace(stopping[0].Node)
 		}
 	}
 	return nil
@@ -38,29 +37,59 @@ func (r *resources) isStoppedBy(shard kv.ShardID, full kv.NodeID) bool {
 	return !shard.IsTenant() && !slices.ContainsFunc(r.nodes(), isFull)
 }
 
-// isPartlyFull is kv.Status.PartlyFull.
-func (r *resources) isPartlyFull(m *placement.Map) bool {
-	var full []kv.NodeID
+// spaceAlarmsOf returns the alarms for which a shard refuses puts.
+func (r *resources) spaceAlarmsOf(shard kv.ShardID) (stopping []kv.Alarm) {
 	for _, a := range r.alarms() {
-		if a.Kind == kv.AlarmNoSpace {
-			full = append(full, a.Node)
+		if a.Kind == kv.AlarmNoSpace && r.isStoppedBy(shard, a.Node) {
+			stopping = append(stopping, a)
 		}
 	}
-	takesPuts := func(s placement.Shard) bool {
-		return !slices.ContainsFunc(full, func(n kv.NodeID) bool { return r.isStoppedBy(s.ID, n) })
+	if s := r.shards.Map().Shard(shard); s != nil {
+		stopping = addAlarms(stopping, r.diskAlarmsOf(s))
 	}
-	return len(full) > 0 &&
-		(slices.ContainsFunc(m.Shards, takesPuts) || slices.ContainsFunc(m.Tenants, takesPuts))
+	return stopping
 }
 
-// withFullNodes adds the alarms of the nodes that stop a tenant to its own.
-func (r *resources) withFullNodes(tenant kv.ShardID, own []kv.Alarm) []kv.Alarm {
-	for _, a := range r.alarms() {
-		if a.Kind == kv.AlarmNoSpace && r.isStoppedBy(tenant, a.Node) && !slices.Contains(own, a) {
-			own = append(slices.Clip(own), a)
+// diskAlarmsOf returns an alarm for each full disk of a shard, if no majority has room. Such alarms
+// are not stored, and so end by themselves.
+func (r *resources) diskAlarmsOf(s *placement.Shard) (alarms []kv.Alarm) {
+	if found := r.Findings(); !found.HaveQuorum(s.ID, s.Nodes, 0) {
+		for _, node := range found.FullAmong(s.Nodes) {
+			alarms = append(alarms, kv.Alarm{Node: node, Kind: kv.AlarmNoSpace})
 		}
 	}
-	return own
+	return alarms
+}
+
+// withDiskAlarms adds the diskAlarmsOf all shards to the stored alarms of the cluster.
+func (r *resources) withDiskAlarms(stored []kv.Alarm) []kv.Alarm {
+	if len(r.Findings()) == 0 {
+		return stored
+	}
+	m := r.shards.Map()
+	stored = addAlarms(stored, r.diskAlarmsOf(&m.System))
+	for s := range m.DataShards {
+		stored = addAlarms(stored, r.diskAlarmsOf(s))
+	}
+	return stored
+}
+
+// addAlarms appends those that list lacks. It does not change the array of list.
+func addAlarms(list, more []kv.Alarm) []kv.Alarm {
+	for _, a := range more {
+		if !slices.Contains(list, a) {
+			list = append(slices.Clip(list), a)
+		}
+	}
+	return list
+}
+
+// isPartlyFull is kv.Status.PartlyFull, for the alarms of a status.
+func (r *resources) isPartlyFull(m *placement.Map, alarms []kv.Alarm) bool {
+	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
+	takesPuts := func(s placement.Shard) bool { return len(r.spaceAlarmsOf(s.ID)) == 0 }
+	return slices.ContainsFunc(alarms, isNoSpace) &&
+		(slices.ContainsFunc(m.Shards, takesPuts) || slices.ContainsFunc(m.Tenants, takesPuts))
 }
 
 // putShards returns the shards that may store a transaction's values. If it spans several, its

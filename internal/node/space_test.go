@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -38,68 +38,60 @@ func (c *testCluster) refuses(i int) error {
 	return nil
 }
 
-// TestFullDisk: a node whose disk is nearly full makes the whole cluster refuse puts,
-// until there is room and somebody has cleared the alarm.
+// setFree sets the free space of a node's disk, which has a reserve of 256 MiB.
+func (c *testCluster) setFree(i int, bytes uint64) {
+	c.nodes[i].dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
+		AvailBytes: bytes, TotalBytes: 10 << 30,
+	})
+}
+
+// TestFullDisk: one full disk is one failed node. With two of three, all nodes refuse puts and take
+// deletes, until there is room again.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	c := newClusterOf(t, 4, Cluster{}, Config{Durability: DurabilityMemory})
+	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory})
 	c.awaitAll()
-	c.put(0, "a", "v")
-	c.nodes[1].dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
-		AvailBytes: 100 * mib, TotalBytes: 10 << 30,
-	})
-	full := kv.Alarm{Node: 2, Kind: kv.AlarmNoSpace}
-	for i, n := range c.nodes { // the last has no replica of the system shard
-		c.await("puts to be refused", func() error { return c.refuses(i) })
-		c.await("the alarm", func() error {
-			if status := c.status(i); !slices.Equal(status.Alarms, []kv.Alarm{full}) {
-				return fmt.Errorf("node %d has alarms %v", i+1, status.Alarms)
+	c.setFree(0, 100*mib)
+	for i, n := range c.nodes {
+		c.await("the finding", func() error {
+			if found := n.Findings(); !found.Has(1, health.DiskFull) {
+				return fmt.Errorf("node %d finds %v", i+1, found)
 			}
 			return nil
 		})
-		if err := c.tryPut(i, "a"); !strings.Contains(err.Error(), "node n2") {
+		c.await("puts to be taken", func() error { return c.tryPut(i, "a") })
+		if alarms := c.status(i).Alarms; len(alarms) > 0 || c.get(i, "a") != "v" {
+			t.Errorf("node %d lacks the key, or has alarms %v", i+1, alarms)
+		}
+	}
+	c.setFree(1, 100*mib)
+	for i, n := range c.nodes {
+		c.await("puts to be refused", func() error { return c.refuses(i) })
+		if err := c.tryPut(i, "a"); !strings.Contains(err.Error(), "node n1") {
 			t.Errorf("it does not tell which node is full: %v", err)
 		}
-		if got := c.get(i, "a"); got != "v" {
-			t.Errorf("node %d reads %q", i+1, got)
+		if st := c.status(i); len(st.Alarms) != 2 || st.PartlyFull {
+			t.Errorf("node %d has alarms %v, partly full is %t", i+1, st.Alarms, st.PartlyFull)
 		}
 		if _, err := n.LeaseGrant(t.Context(), kv.LeaseGrantRequest{}); !errors.Is(
 			err, kv.ErrNoSpace) {
 			t.Errorf("node %d grants a lease: %v", i+1, err)
 		}
 	}
-	// While there is no room, the alarm does not stay cleared.
-	if changed, err := c.nodes[3].ClearAlarm(t.Context(), full); err != nil || !changed {
-		t.Fatalf("cleared: %v, %v", changed, err)
-	}
-	c.await("the alarm again", func() error {
-		list, err := c.nodes[0].Alarms(t.Context())
-		if !slices.Contains(list, full) {
-			return fmt.Errorf("alarms are %v, %w", list, err)
+	c.await("a delete and a compaction", func() error {
+		deleted, err := kv.Delete(t.Context(), c.nodes[0], kv.DeleteRequest{})
+		if err == nil {
+			_, err = c.nodes[0].Compact(t.Context(), deleted.Revision)
 		}
-		return nil
+		return err
 	})
-	c.nodes[1].dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
-		AvailBytes: 8 << 30, TotalBytes: 10 << 30,
-	})
-	c.await("room", func() error {
-		if c.nodes[1].space.full.Load() {
-			return errors.New("the second node is full")
-		}
-		return nil
-	})
-	if err := c.refuses(0); err != nil {
-		t.Errorf("it is up to somebody to clear the alarm: %v", err)
-	}
-	if _, err := c.nodes[0].ClearAlarm(t.Context(), full); err != nil {
-		t.Fatal(err)
-	}
+	c.setFree(0, 8<<30)
 	for i := range c.nodes {
 		c.await("puts to be taken", func() error { return c.tryPut(i, "b") })
 	}
 }
 
-// TestQuota: an engine above its quota counts as a full disk, and deletions and
+// TestQuota: an engine above its quota raises the alarm, and deletions and
 // compaction make room.
 func TestQuota(t *testing.T) {
 	t.Parallel()
@@ -142,7 +134,7 @@ func TestQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.await("the garbage not to count", func() error {
-		if m := n.space.last.Load(); m.inUseBytes > quota-mib || n.space.full.Load() {
+		if m := n.space.last.Load(); m.inUseBytes > quota-mib || n.space.overQuota.Load() {
 			return fmt.Errorf("%+v", *m)
 		}
 		return nil

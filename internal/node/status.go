@@ -23,13 +23,14 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	m := n.shards.Map()
 	st := kv.Status{
 		Cluster: n.dir.Desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
-		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
+		Version: n.cfg.Version, Storage: n.space.storage(),
+		Alarms:  slices.Clone(n.withDiskAlarms(n.alarms())),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
 		Tenants: m.TenantsStatus(n.isRunning), Calls: n.calls.last.Load(),
 	}
-	st.Revision, st.PartlyFull = n.answered.Get(), n.isPartlyFull(m)
+	st.Revision, st.PartlyFull = n.answered.Get(), n.isPartlyFull(m, st.Alarms)
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
 	st.Storage.SetAside = n.comparer.setAsideStatus()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}

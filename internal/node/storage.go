@@ -14,11 +14,12 @@ import (
 
 // stores are the log and the engine of a node.
 type stores struct {
-	engine  engine.Engine
-	raftlog *raftlog.Log
-	writer  *raftlog.Writer
-	disks   disks
-	opened  opened
+	engine    engine.Engine
+	raftlog   *raftlog.Log
+	writer    *raftlog.Writer
+	disks     disks
+	opened    opened
+	roomWaits roomWaits
 }
 
 // opened has the durations of opening the log and the engine. The node then applies the
@@ -36,8 +37,9 @@ func (r *resources) openStorage() error {
 	}
 	r.opened.log = time.Since(begun)
 	begun = time.Now()
+	files := r.disks.watchEngine(r.dir.FS)
 	opts := engine.Options{
-		FS:     r.disks.watchEngine(r.dir.FS),
+		FS: files, WaitingFS: waitingFS{files, &r.roomWaits},
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
 		Pressure: r.threads.pressure,
 		OnWork:   r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
@@ -70,7 +72,7 @@ func (r *resources) engineFailed(err error) {
 
 func (r *resources) openLog(part int64) (err error) {
 	opts := raftlog.Options{
-		FS: r.dir.FS, Dir: r.dir.Join(datadir.LogDir), Logger: r.log,
+		FS: waitingFS{r.dir.FS, &r.roomWaits}, Dir: r.dir.Join(datadir.LogDir), Logger: r.log,
 		SegmentBytes: cmp.Or(r.cfg.hooks.segmentBytes, part),
 		CacheBytes:   logCacheBytes(r.cfg.MemoryBytes),
 	}

@@ -17,10 +17,11 @@ func newAlarm() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "alarm",
 		Short: "List alarms, and disarm them",
-		Long: `A node raises an alarm when somebody has to act. While a node is out of disk space,
-its shards refuse puts and new leases, but accept deletes and compactions, which
-free space. An alarm stays until it is disarmed. A node that is still out of space
-raises it again at once.`,
+		Long: `A node raises an alarm when somebody has to act. While a node is over its quota,
+or no majority has room on its disks, its shards refuse puts and new leases. They
+accept deletes and compactions, which free space. The alarm of a full disk ends by
+itself. Others stay until they are disarmed, and a node that is still over its quota
+raises its alarm again at once.`,
 		Example: "  miruvor alarm list\n  miruvor alarm disarm",
 	}
 	return term.WithSubcommands(cmd, newAlarmList(), newAlarmDisarm())

@@ -17,6 +17,7 @@ type Facts struct {
 	Backup Job   `json:"backup,omitzero"`
 	// Disks has LogDisk and EngineDisk.
 	Disks [diskCount]Disk `json:"disks"`
+	Room  Room            `json:"room,omitzero"`
 	// Stuck is the longest time since one of its workers began a pass.
 	Stuck time.Duration `json:"stuck,omitzero"`
 	// Paused is for how long the process has not run lately, if that keeps happening.

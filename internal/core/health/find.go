@@ -18,6 +18,7 @@ var rules = []struct {
 	{findRestarting, []kv.FindingKind{NodeRestarting}},
 	{findStarved, []kv.FindingKind{NodeStarved}},
 	{findStuckWorkers, []kv.FindingKind{WorkerStuck}},
+	{findFullDisks, []kv.FindingKind{DiskFull}},
 	{findHungDisks, []kv.FindingKind{DiskHung}},
 	{findSlowDisks, []kv.FindingKind{DiskSlow}},
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},

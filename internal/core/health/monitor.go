@@ -50,6 +50,7 @@ type Measured struct {
 	// Members includes the node itself.
 	Members []Member
 	Disks   [diskCount]Writes
+	Room    Room
 	// Stuck is the longest time since one of the workers began a pass.
 	Stuck time.Duration
 	// Election is the election timeout in effect.
@@ -97,9 +98,13 @@ func (m *Monitor) Round(now wire.Instant, in *Measured) (probes []Probe) {
 	m.roundAt = now
 	m.facts = Facts{
 		Started: m.facts.Started, Paused: m.pauses.round(), Stuck: m.pauses.limit(in.Stuck),
+		Room: in.Room,
 	}
-	for i := range m.disks {
-		m.facts.Disks[i] = m.disks[i].round(in.Disks[i], &m.pauses)
+	for i, writes := range in.Disks {
+		if in.Room == RoomSpent { // a write that waits for space does not show a slow disk
+			writes = Writes{}
+		}
+		m.facts.Disks[i] = m.disks[i].round(writes, &m.pauses)
 	}
 	known := m.links
 	m.links = map[kv.NodeID]*linkMeter{}

@@ -95,17 +95,17 @@ func (p *plan) isCritical(node kv.NodeID) bool {
 	return p.reports.fill(node, -freed) > fillCritical
 }
 
-// relieve moves replicas off the nodes that are nearly full, the largest first. A full node stops
-// the puts of its shards, so a replica goes to a zone that has one if nothing else helps,
-// and also if it was moved by hand.
+// relieve moves replicas off the nodes that are nearly full, the largest first. A full node has
+// failed, and one over its quota stops the puts of its shards. So a replica goes to a zone that has
+// one if nothing else helps, and also if it was moved by hand.
 func (p *plan) relieve() {
 	if !p.reports.areMeasured() {
 		return
 	}
 	var shards []*Shard
 	for s := range p.DataShards {
-		if slices.ContainsFunc(s.Nodes, p.isCritical) && p.reports.isSettled(s) &&
-			!p.awaitsMerge(s) {
+		if slices.ContainsFunc(s.Nodes, p.isCritical) && !p.awaitsMerge(s) &&
+			p.reports.isSettledBut(s, p.reports.found.FullAmong(s.Nodes)...) {
 			shards = append(shards, s)
 		}
 	}
@@ -144,14 +144,27 @@ func (p *plan) moveMisfits() {
 	}
 }
 
+// unmeasuredBytes returns how much a node that answered stores beyond the sizes of its shards.
+// These are measured seldom, so any of them may have grown by that much, and would fill the next
+// node too.
+func (r *Reports) unmeasuredBytes(node kv.NodeID) int64 {
+	st := r.answered[node]
+	bytes := st.Storage.InUseBytes
+	for i := range st.Shards {
+		bytes -= r.bytes[st.Shards[i].ID]
+	}
+	return max(bytes, 0)
+}
+
 // relieveOf moves one replica of a shard off a node that is nearly full.
 func (p *plan) relieveOf(s *Shard, anyZone bool) {
 	for _, from := range s.Nodes {
 		if p.moved[s.ID] || !p.isCritical(from) {
 			continue
 		}
+		size := p.reports.sizeOf(s) + p.reports.unmeasuredBytes(from)
 		p.move(s, from, func(to kv.NodeID) bool {
-			return p.staysRoomy(to, s) &&
+			return p.staysRoomy(to, s) && p.reports.fill(to, size) <= fillCritical &&
 				(anyZone || p.sharingWithout(s, to, from) <= p.sharing(s, from))
 		})
 		if p.moved[s.ID] {

@@ -208,3 +208,17 @@ func TestFillLeavesOutTheReserve(t *testing.T) {
 		t.Errorf("a disk with room for 24 of 384 is filled to %.2f", fill)
 	}
 }
+
+// A shard that has filled its node since it was measured does not move on to fill the next.
+func TestReliefDistrustsOldSizes(t *testing.T) {
+	w := diskWorld(t, 1, 1)
+	w.planner.Spread = false
+	for id := range kv.NodeID(4) {
+		w.disks[id+1] = &disk{size: 1, quota: true}
+	}
+	r := w.told()
+	r.bytes[w.m.Shards[0].ID] = 1
+	if _, moves := w.planner.Next(w.now, &w.m, r); len(moves) > 0 {
+		t.Errorf("moved: %v", moves)
+	}
+}

@@ -300,7 +300,8 @@ func (f *eventFeed) pending() bool { return f.buffer.on && len(f.waiting) == 0 }
 // tick answers the requests that have waited too long, and stops buffering events if no
 // client polls. An outgoing replica refuses all, so that they go to one that gets the next events.
 func (f *eventFeed) tick(now wire.Instant, out *Output) {
-	if len(f.waiting) > 0 && (f.members.IsOutgoing() || f.members.quarantine.on) {
+	if len(f.waiting) > 0 &&
+		(f.members.IsOutgoing() || f.members.quarantine.on || f.members.IsAbsent()) {
 		for _, p := range f.waiting {
 			f.refuse(p.origin, out)
 		}

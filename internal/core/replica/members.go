@@ -40,6 +40,7 @@ type Members struct {
 	catchUp    catchUp
 	lateness   lateness
 	steadiness steadiness
+	absence    absence
 	// unfit has the nodes that should not lead, by the findings of package health.
 	unfit []kv.NodeID
 }

@@ -193,10 +193,15 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			msg.Lease = wire.Instant(lease)
 		}
 		if o.role.serving {
-			msg.Followed = !o.responsive(now, to.ID) && now < o.afterQuorum(followedFor)
+			if !o.responsive(now, to.ID) {
+				msg.Followed, msg.Compacted = now < o.afterQuorum(followedFor), o.state.compacted
+			}
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index
 		}
 	case raftpb.MsgHeartbeatResp:
+		if o.members.IsAbsent() {
+			return
+		}
 		msg.Stamp, msg.Idle = o.leaderLease.stamps[to.ID], o.idling.agrees()
 		msg.Backlog = wire.Backlog{Copying: o.splits.isPreparing(), Counting: o.IsCounting()}
 	}

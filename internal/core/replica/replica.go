@@ -278,14 +278,11 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 		}
 	case raftpb.MsgHeartbeat:
 		if msg.GetTerm() >= r.role.term {
-			r.renewPromise(now, from, m)
-			r.closed.promised(m.Closed, m.ClosedIndex)
-			if m.ClosedIndex > 0 {
-				r.members.catchUp.heard(now, m.ClosedIndex)
-				r.members.noteApplied(now)
-				received := max(r.outbox.acks.last, r.state.applied.Index)
-				r.members.measureLag(now, m.ClosedIndex, received)
-			}
+			r.receiveHeartbeat(now, from, m)
+		}
+	case raftpb.MsgApp:
+		if len(msg.GetEntries()) > 0 && r.members.declinesEntries() {
+			return
 		}
 	case raftpb.MsgTimeoutNow:
 		if r.members.quarantine.on {
@@ -311,6 +308,18 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 	}
 	if err := r.raft.Step(msg); err != nil {
 		r.log.Debug("message not taken", "type", msg.GetType(), "from", from, "error", err)
+	}
+}
+
+func (r *Replica) receiveHeartbeat(now wire.Instant, from kv.ReplicaID, m *wire.Raft) {
+	r.renewPromise(now, from, m)
+	r.closed.promised(m.Closed, m.ClosedIndex)
+	if m.ClosedIndex > 0 {
+		r.members.catchUp.heard(now, m.ClosedIndex)
+		r.members.noteApplied(now)
+		received := max(r.outbox.acks.last, r.state.applied.Index)
+		r.members.measureLag(now, m.ClosedIndex, received)
+		r.members.noteLeaderState(m, received)
 	}
 }
 

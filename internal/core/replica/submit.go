@@ -14,7 +14,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	switch {
 	case r.state.desc.HasGiven():
 		r.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case r.Quarantine().on:
+	case r.Quarantine().on, r.members.IsAbsent():
 		r.refuse(from, out)
 	case req.Range != nil:
 		r.reads.submit(now, from, req.Range, r.isFull(req), out)

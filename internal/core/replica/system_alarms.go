@@ -21,7 +21,9 @@ type Alarms struct {
 	reads      *reads
 	compaction *Compaction
 	quotaBytes int64
-	leases     int
+	// isQuotaRaised is true from when a full tenant's quota is raised until its alarm is cleared.
+	isQuotaRaised bool
+	leases        int
 	// applied has the alarms as of the last applied entry.
 	applied keyspace.Alarms
 }
@@ -93,6 +95,7 @@ func (a *Alarms) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	raised, changed := c.apply(a.applied.Raised)
 	if changed {
 		a.applied = keyspace.Alarms{Index: e.GetIndex(), Raised: raised}
+		a.isQuotaRaised = a.isQuotaRaised && !c.raise && a.IsFull()
 		a.logChange(e, c)
 	}
 	a.respond(e, c.seq, a.response(changed))

@@ -24,7 +24,29 @@ func Found(e engine.Engine, desc placement.Descriptor) (bool, error) {
 }
 
 // SetQuota sets the quota of a tenant. Nodes enforce that of the default tenant.
-func (a *Alarms) SetQuota(bytes int64) { a.quotaBytes = bytes }
+func (a *Alarms) SetQuota(bytes int64) {
+	if a.quotaBytes != 0 && bytes != a.quotaBytes {
+		a.isQuotaRaised = bytes > a.quotaBytes && a.IsFull()
+	}
+	a.quotaBytes = bytes
+}
+
+// mustDisarm reports whether this leader should clear NOSPACE, as a higher quota has made room.
+func (a *Alarms) mustDisarm() bool {
+	return a.isQuotaRaised && a.role.leader && a.IsFull() && a.usedBytes() < a.quotaBytes
+}
+
+func (a *Alarms) pending() bool { return a.entryWaits.pending() || a.mustDisarm() }
+
+func (a *Alarms) tick(now wire.Instant, out *Output) {
+	a.entryWaits.tick(now, out)
+	if a.mustDisarm() && a.canServe() && len(a.waiting) == 0 {
+		alarm := a.applied.Raised[slices.IndexFunc(a.applied.Raised, isNoSpace)]
+		a.submit(now, Origin{}, &wire.Alarm{Op: wire.AlarmClear, Alarm: alarm}, out)
+	}
+}
+
+func isNoSpace(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
 
 // LeaseBytes is what a lease counts against a tenant's quota, as in etcd.
 const LeaseBytes = 64
@@ -36,7 +58,6 @@ func (a *Alarms) usedBytes() int64 { return a.size.Bytes() + int64(a.leases)*Lea
 
 // IsFull reports whether the shard is a tenant's, and has the alarm NOSPACE.
 func (a *Alarms) IsFull() bool {
-	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
 	return a.cfg.Shard.IsTenant() && slices.ContainsFunc(a.applied.Raised, isNoSpace)
 }
 
@@ -48,10 +69,11 @@ func (a *Alarms) Refuse(now wire.Instant, from Origin, bytes int, out *Output) b
 	case !a.cfg.Shard.IsTenant():
 		return false
 	case !a.canServe(): // its log may have a change of the alarm that is not applied yet
+	case a.mustDisarm():
 	case a.IsFull():
 		refusal := &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its " +
-			"quota. Delete keys and compact, revoke leases, or have the quota raised; then " +
-			"disarm the alarm"}
+			"quota. Have the quota raised. Or delete keys and compact, or revoke leases, and " +
+			"then disarm the alarm"}
 		a.reads.confirm(now, from, refusal, out)
 		return true
 	case a.quotaBytes == 0 || a.usedBytes()+int64(bytes) <= a.quotaBytes:

@@ -59,6 +59,8 @@ type Raft struct {
 	Allocated kv.Revision
 	// Followed, in a heartbeat, means that a quorum has answered one of the last two seconds.
 	Followed bool
+	// Compacted, in a heartbeat to a follower that does not answer, is the compaction floor.
+	Compacted kv.Revision
 	// Idle, in a heartbeat response, means that the follower is ready to go idle and
 	// supports Heartbeats.
 	Idle bool

@@ -20,6 +20,7 @@ const (
 	raftCounting    = 9<<2 | kindUint
 	raftLease       = 10<<2 | kindUint
 	raftFollowed    = 11<<2 | kindUint
+	raftCompacted   = 12<<2 | kindUint
 )
 
 const (
@@ -74,6 +75,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendBool(buf, raftCounting, m.Counting)
 	buf = appendUint(buf, raftLease, uint64(m.Lease))
 	buf = appendBool(buf, raftFollowed, m.Followed)
+	buf = appendUint(buf, raftCompacted, uint64(m.Compacted))
 	return appendEnd(buf)
 }
 
@@ -109,6 +111,8 @@ func (r *reader) raft() *Raft {
 			out.Counting = r.bool()
 		case raftFollowed:
 			out.Followed = r.bool()
+		case raftCompacted:
+			out.Compacted = kv.Revision(r.uint())
 		case raftLease:
 			out.Lease = Instant(r.uint())
 		default:

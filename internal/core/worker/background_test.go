@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -30,7 +31,7 @@ func TestSweepYieldsToClients(t *testing.T) {
 	} {
 		s := newScene(t, 1, oneShard)
 		s.wait(time.Second)
-		s.worker.Replicas().SetDiskFull(c.full)
+		s.worker.Replicas().SetRoom(health.RoomAmple, c.full)
 		s.worker.Replicas().SetStrained(c.strained)
 		for range 250 {
 			s.submitPuts(part)

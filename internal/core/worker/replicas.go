@@ -44,6 +44,7 @@ type Replicas struct {
 	support feature.Support
 	// unfit has the nodes that should not lead.
 	unfit []kv.NodeID
+	space replica.Space
 
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
@@ -64,6 +65,7 @@ func (rs *Replicas) add(r *replica.Replica) {
 	}
 	r.SetSupport(rs.support)
 	r.Members().SetUnfit(rs.unfit)
+	r.Members().SetSpace(&rs.space)
 	r.ClusterMap().SetLevels(&rs.levels)
 	rs.place(r)
 	rs.moves.add(r)
@@ -121,8 +123,9 @@ func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
 	}
 }
 
-// SetFindings tells the replicas which nodes should not lead.
+// SetFindings tells the replicas which nodes should not lead, and which have failed.
 func (rs *Replicas) SetFindings(found health.Findings) {
+	rs.space.Found = found
 	unfit := slices.DeleteFunc(slices.Clone(rs.members()), found.MayLead)
 	if !slices.Equal(unfit, rs.unfit) {
 		rs.unfit = unfit
@@ -242,8 +245,12 @@ func (rs *Replicas) PauseWrites(held bool) {
 	rs.tellAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
 }
 
-// SetDiskFull lets background work run at full speed under any load, since it frees space.
-func (rs *Replicas) SetDiskFull(full bool) { rs.schedule.background.diskFull = full }
+// SetRoom says how much space the node's disk has, and whether an alarm is raised. While space is
+// short, background work runs at full speed under any load, since it frees some.
+func (rs *Replicas) SetRoom(room health.Room, hasAlarm bool) {
+	rs.space.Room = room
+	rs.schedule.background.diskFull = hasAlarm || room != health.RoomAmple
+}
 
 // SetStrained says whether the engine's compactions lag: see pace.Strained.
 func (rs *Replicas) SetStrained(strained bool) { rs.schedule.background.strained = strained }

@@ -122,9 +122,10 @@ func (o *systemMonitor) announceMap(sys *replica.Replica, effects *Effects) {
 }
 
 // poll regularly asks the system shard's leader for its state and for a newer map, if
-// this node has no replica of that shard.
+// this node has no replica of that shard, or an absent one.
 func (o *systemMonitor) poll(now wire.Instant) {
-	if !o.isServedHere() || o.replicas.byShard[kv.SystemShard] != nil {
+	sys := o.replicas.byShard[kv.SystemShard]
+	if !o.isServedHere() || sys != nil && !sys.Members().IsAbsent() {
 		return
 	}
 	if now >= o.mapAt {

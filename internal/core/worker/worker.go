@@ -286,7 +286,7 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 	switch {
 	case anyMap && req.Map.Announce: // it needs no answer
 	// A node without a replica helps a sender that does not know the shard's nodes.
-	case anyMap && (ok || req.Map.Known < w.rpc.Map().Version()):
+	case anyMap && (ok && !r.Members().IsAbsent() || req.Map.Known < w.rpc.Map().Version()):
 		w.serveMap(now, from, req.Map.Known, ok)
 	case !ok:
 		w.respond(from, wire.Response{

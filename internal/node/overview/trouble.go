@@ -207,6 +207,11 @@ func (t *View) diagnoseAlarms() {
 				t.report("the tenant %q has reached its quota (alarm no_space)", t.Shards[0].Tenant)
 				continue
 			}
+			if t.Findings.Has(a.Node, health.DiskFull) { // the finding has the remedy
+				t.report("puts are refused, since no majority has room without %s (alarm no_space)",
+					name)
+				continue
+			}
 			remedy := "make room, then run"
 			if !slices.ContainsFunc(t.Nodes, func(n Node) bool { return n.ID == a.Node }) {
 				remedy = "it was removed since, so run"
@@ -405,8 +410,8 @@ func (t *View) diagnoseDisks() {
 				notation.Size(s.ReserveBytes))
 			t.advise("Enlarge the disk, or run miruvor node drain. A new copy is stored beside " +
 				"an old one first: if only one fits, undo the drain once the old one is gone.")
-		case s.ReserveBytes > 0 && s.FreeBytes < 2*s.ReserveBytes:
-			t.report("the disk of %s is nearly full: %s free, and it refuses puts below %s",
+		case s.FreeBytes < 2*s.ReserveBytes && !t.Findings.Has(n.ID, health.DiskFull):
+			t.report("the disk of %s is nearly full: %s free, and it stores no puts below %s",
 				n.Name, notation.Size(s.FreeBytes), notation.Size(s.ReserveBytes))
 			t.advise(adviceSpace)
 		case s.QuotaBytes > 0 && s.InUseBytes > s.QuotaBytes/10*9:

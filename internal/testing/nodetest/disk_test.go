@@ -124,7 +124,7 @@ func (c *cluster) putUntilRefused(most int) int {
 // on request or because it finds out, and has all answered writes once the disk works
 // again.
 func TestDiskFailsUnderProcess(t *testing.T) {
-	errnos := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
+	errnos := []syscall.Errno{syscall.EROFS, syscall.EIO}
 	if !suite.Long() {
 		errnos = errnos[:1]
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -20,6 +21,7 @@ func (st *cluster) agree() {
 	st.HoldSnapshots = false
 	for _, h := range st.nodes {
 		h.StallDisk(false)
+		h.SetRoom(health.RoomAmple)
 		h.Resume()
 		if !h.Runs() {
 			h.Start()

@@ -78,6 +78,7 @@ var grayFaults = []grayFault{
 			}
 		}
 	}},
+	{"full disk", health.DiskFull, 10, func(h *node, _ int) { h.SetRoom(health.RoomReserve) }},
 }
 
 // loseLongPackets acts as TCP does: a lost packet holds up all later ones, until the transport

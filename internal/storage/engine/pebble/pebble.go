@@ -27,12 +27,14 @@
 package pebble
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -49,7 +51,9 @@ type Engine struct {
 	durable durable
 	// noting notes how far the manifest is synced, and which tables there are. badNotes
 	// is the damage of these notes that was found, if any.
-	noting   *recordingFS
+	noting *recordingFS
+	// waiting is Options.WaitingFS.
+	waiting  vfs.FS
 	badNotes error
 	// scheduler begins compactions.
 	scheduler *scheduler
@@ -102,6 +106,7 @@ func newEngine(dir string, opts Options) *Engine {
 	e.events = newEvents(&opts, &e.durable)
 	e.scheduler = newScheduler()
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
+	e.waiting = cmp.Or(opts.WaitingFS, opts.FS)
 	return e
 }
 
@@ -116,7 +121,7 @@ func (e *Engine) open() error {
 		e.events.log.Warn("dropped an incomplete record at the end of the manifest",
 			"offset", found.torn)
 	}
-	ledger, err := readLedger(e.options.FS, e.dir)
+	ledger, err := readLedger(e.waiting, e.dir)
 	if err != nil {
 		return err
 	}

@@ -21,20 +21,26 @@ const (
 	noteName = "SYNCED"
 )
 
-// compactions is the category that Pebble gives the tables of compactions.
-const compactions vfs.DiskWriteCategory = "pebble-compaction"
+// The categories that Pebble gives the tables of compactions and of flushes.
+const (
+	compactions vfs.DiskWriteCategory = "pebble-compaction"
+	flushes     vfs.DiskWriteCategory = "pebble-memtable-flush"
+)
 
 // recordingFS is the file system that Pebble uses. It records how far manifests are
 // synced, because their last record can't tell a torn write from damage, and in the
 // ledger which tables were written.
 type recordingFS struct {
 	vfs.FS
-	path    string
-	ledger  *ledger
-	blobs   *blobFiles
-	events  *events
-	traffic blobTraffic
-	failed  blobErrors
+	// impatient does not wait for space. It writes the tables of compactions and ingests, which
+	// give theirs back when they fail.
+	impatient vfs.FS
+	path      string
+	ledger    *ledger
+	blobs     *blobFiles
+	events    *events
+	traffic   blobTraffic
+	failed    blobErrors
 
 	mu   sync.Mutex
 	note *watermark.Note // nil until a manifest is synced
@@ -45,8 +51,8 @@ type recordingFS struct {
 func newRecordingFS(e *Engine, l *ledger, blobs *blobFiles) *recordingFS {
 	files := e.options.FS
 	return &recordingFS{
-		FS: files, path: files.PathJoin(e.dir, noteName), ledger: l, blobs: blobs,
-		events: e.events, unnamed: map[string]tableSum{},
+		FS: e.waiting, impatient: files, path: files.PathJoin(e.dir, noteName),
+		ledger: l, blobs: blobs, events: e.events, unnamed: map[string]tableSum{},
 	}
 }
 
@@ -66,7 +72,11 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	if isBlob && n.traffic.create(time.Now()) {
 		opened = directio.Category
 	}
-	f, err := n.FS.Create(name, opened)
+	files := n.FS
+	if category != flushes && (isBlob || strings.HasSuffix(base, tableSuffix)) {
+		files = n.impatient
+	}
+	f, err := files.Create(name, opened)
 	if err != nil {
 		return f, err
 	}

@@ -1,0 +1,76 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// DiskFull is the finding of a node whose disk has only its reserve left.
+const DiskFull kv.FindingKind = "disk_full"
+
+// Room says how much space a node's disk has left.
+type Room uint8
+
+const (
+	// RoomAmple means that more than the reserve is free.
+	RoomAmple Room = iota
+	// RoomReserve means that the rest is for deletes and compactions.
+	RoomReserve
+	// RoomSpent means that most of the reserve is used too.
+	RoomSpent
+)
+
+// RoomOf returns the room of a disk, which had the room before. A full disk must gain an eighth of
+// its reserve, or its node would fail and return with each file that it writes or deletes.
+func RoomOf(freeBytes, reserveBytes int64, before Room) Room {
+	switch {
+	case freeBytes < reserveBytes/4:
+		return RoomSpent
+	case freeBytes < reserveBytes,
+		before != RoomAmple && freeBytes < reserveBytes+reserveBytes/8:
+		return RoomReserve
+	}
+	return RoomAmple
+}
+
+func findFullDisks(c *Cluster) (found Findings) {
+	anyHasRoom := false
+	for r := range c.reporting {
+		anyHasRoom = anyHasRoom || r.Facts.Room == RoomAmple
+	}
+	for r := range c.reporting {
+		if r.Facts.Room == RoomAmple {
+			continue
+		}
+		found = append(found, kv.Finding{
+			Kind: DiskFull, Node: r.Node, Severity: kv.SeverityFailed, Widespread: !anyHasRoom,
+			Cause: "the disk of " + r.Name + " is full, so it stores no more puts",
+			Remedy: "Free space or enlarge the disk, or delete keys and compact. The node then " +
+				"catches up by itself.",
+		})
+	}
+	return found
+}
+
+// HaveQuorum reports whether a shard can rely on a majority of its voting nodes, without one of
+// them. That may be 0.
+func (fs Findings) HaveQuorum(shard kv.ShardID, voters []kv.NodeID, without kv.NodeID) bool {
+	working := 0
+	for _, node := range voters {
+		if node != without && fs.CountsForQuorum(node, shard) {
+			working++
+		}
+	}
+	return working > len(voters)/2
+}
+
+// FullAmong returns those of the nodes whose disks are full.
+func (fs Findings) FullAmong(nodes []kv.NodeID) (full []kv.NodeID) {
+	for _, f := range fs {
+		if f.Kind == DiskFull && slices.Contains(nodes, f.Node) {
+			full = append(full, f.Node)
+		}
+	}
+	return full
+}

@@ -1,0 +1,92 @@
+package scenarios
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// fillLeader fills the disk of a leader, and waits until its node leads nothing.
+func (st *cluster) fillLeader(room health.Room) *node {
+	full := st.leader(1)
+	full.SetRoom(room)
+	st.Wait(6 * time.Second)
+	st.expectNamed(full, health.DiskFull)
+	return full
+}
+
+// hasStored reports whether the node has applied a revision to its replica of shard 1.
+func (h *node) hasStored(rev kv.Revision) bool { return h.Replica(1).Status().Revision >= rev }
+
+// A full node stores nothing, serves its clients through the others, and catches up by itself,
+// also with a shard that has become idle.
+func TestFullNodeServesAndCatchesUp(t *testing.T) {
+	prove(t, setting{health: true}, func(st *cluster) {
+		full := st.fillLeader(health.RoomReserve)
+		w := full.watch(kv.Range{}, 0)
+		rev := full.put("a", "1")
+		full.expect("a", "1")
+		st.Until("the event", 3*time.Second, func() bool { return len(w.events) > 0 })
+		alarm := kv.Alarm{Node: full.ID, Kind: kv.AlarmCorrupt}
+		st.others(full)[0].alarms(wire.AlarmRaise, alarm)
+		st.Until("the alarm", 3*time.Second, func() bool {
+			return slices.Contains(full.Worker().SystemState().Alarms, alarm)
+		})
+		if st.Wait(20 * time.Second); full.hasStored(rev) {
+			st.Failf("%v has stored a put", full.ID)
+		}
+		full.SetRoom(health.RoomAmple)
+		st.Until("the put on the node", 5*time.Second, func() bool { return full.hasStored(rev) })
+	})
+}
+
+func TestFullNodeSpendsItsReserveOnCompactions(t *testing.T) {
+	for _, room := range []health.Room{health.RoomReserve, health.RoomSpent} {
+		prove(t, setting{health: true}, func(st *cluster) {
+			full := st.fillLeader(room)
+			full.put("a", "1")
+			rev := full.del("a")
+			full.compact(rev)
+			if st.Wait(5 * time.Second); full.hasStored(rev) != (room == health.RoomReserve) {
+				st.Failf("with room %d, it is at %+v", room, full.Replica(1).Status())
+			}
+		})
+	}
+}
+
+func TestFullNodeReturnsForTheQuorum(t *testing.T) {
+	for _, fail := range []func(*node){
+		(*node).Kill, func(h *node) { h.SetRoom(health.RoomSpent) },
+	} {
+		prove(t, setting{health: true}, func(st *cluster) {
+			full := st.fillLeader(health.RoomSpent)
+			full.put("a", "1")
+			fail(st.leader(1))
+			st.Wait(10 * time.Second)
+			full.compact(full.del("a"))
+		})
+	}
+}
+
+func TestHigherQuotaDisarmsTenant(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.addTenant()
+		alarm := kv.Alarm{Node: l.ID, Kind: kv.AlarmNoSpace}
+		l.inTenant(worker.Request{Alarm: &wire.Alarm{Op: wire.AlarmRaise, Alarm: alarm}})
+		r := l.Replica(kv.FirstTenant)
+		st.Until("an idle shard", time.Minute, r.Idling().On)
+		next := *l.Map()
+		next.System.Epoch++
+		next.Tenants = slices.Clone(next.Tenants)
+		next.Tenants[0].Tenant = new(*next.Tenants[0].Tenant)
+		next.Tenants[0].Tenant.QuotaBytes *= 2
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+		st.Until("no alarm", time.Second, func() bool { return !r.Alarms().IsFull() })
+		l.inTenant(puts("a", "1"))
+	})
+}
