@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -126,7 +127,7 @@ func (o *Outcome) count(took time.Duration, err error) {
 	case err == nil:
 		o.Served++
 		o.Latency.Add(took)
-	case errors.As(err, &status) && status.Message == refusedText:
+	case errors.As(err, &status) && strings.HasSuffix(status.Message, refusedText):
 		o.Refused++
 		o.Refusal.Add(took)
 	default:

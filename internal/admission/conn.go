@@ -68,9 +68,10 @@ const (
 	// TickInterval is the time between two calls of Tick. Counting ticks instead of time keeps a
 	// pause of this process from ending connections.
 	TickInterval = time.Second
-	// A client may leave data unread for stalledMax, but only for stalledMaxIfShort while others
-	// wait for the memory.
-	stalledMax        = time.Minute
+	// A client may leave data unread for as long as it likes: TCP and HTTP/2 open their windows in
+	// such large steps that a slow reader looks the same. It has only stalledMaxIfShort while
+	// others wait for its memory, and stalledJobMax while it keeps them from a job or a file.
+	stalledJobMax     = time.Minute
 	stalledMaxIfShort = 3 * time.Second
 	// A guest's connection that holds nothing is leaked after leakedAfter without a call.
 	leakedAfter = 10 * time.Second
@@ -218,15 +219,40 @@ func (l *Ledger) HasStalled(ctx context.Context, unread time.Duration) bool {
 }
 
 func (l *Ledger) hasStalled(c *Conn, unread time.Duration) bool {
-	for r := Answers; r.isMemory() && c != nil && unread >= stalledMaxIfShort; r++ {
-		if c.held[r] > 0 && l.books[r].isShortDueTo(c.owner.Load()) {
+	if c == nil || unread < stalledMaxIfShort {
+		return false
+	}
+	owner := c.owner.Load()
+	for r := Answers; r.isMemory(); r++ {
+		if c.held[r] > 0 && l.books[r].isShortDueTo(owner) {
 			return true
 		}
 	}
-	return unread >= stalledMax
+	blocksJobs := c.held[Jobs] > 0 && !l.books[Jobs].fits(owner, 1, 0)
+	blocksFiles := c.held[Files] > 0 && l.books[Files].isShort()
+	return unread >= stalledJobMax && (blocksJobs || blocksFiles)
 }
 
-// Tick closes the connections that were refused, and those whose clients don't read.
+// IsBusy reports whether memory is short, or a port has used half of one of its limits.
+func (l *Ledger) IsBusy() bool {
+	for _, p := range l.ports {
+		requests, bytes := p.limiter.Stats()
+		if 2*requests.Live > requests.Limit || 2*bytes.Live > bytes.Limit {
+			return true
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for r := Answers; r.isMemory(); r++ {
+		if l.books[r].isShort() {
+			return true
+		}
+	}
+	return false
+}
+
+// Tick closes the connections that were refused, and those whose clients don't read what others
+// wait for.
 func (l *Ledger) Tick() {
 	var stalled, refused []*Conn
 	l.mu.Lock()

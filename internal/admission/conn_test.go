@@ -8,21 +8,23 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-func TestTicksCloseWhatIsNotRead(t *testing.T) {
-	l := NewLedger(Config{})
-	_, idle := dial(t, l, "a:1")
-	_, slow := dial(t, l, "a:2")
-	_, stalled := dial(t, l, "a:3")
-	stalled.write = 1
-	for i := range uint64(stalledMax/TickInterval) + 1 {
-		if stalled.aborted {
-			t.Fatalf("it is closed after %d ticks", i)
-		}
-		slow.write = 1 + i/30
+func TestTicksCloseOnlyWhatOthersNeed(t *testing.T) {
+	l := sized(Jobs, 2)
+	watch, watcher := dial(t, l, "a:1")
+	backup, stalled := dial(t, l, "a:2")
+	l.Open(watch, Events).Set(1 << 20)
+	l.Open(backup, Jobs).Set(1)
+	watcher.write, stalled.write = 1, 1
+	for range time.Hour / TickInterval {
 		l.Tick()
 	}
-	if idle.aborted || slow.aborted || !stalled.aborted {
-		t.Errorf("idle: %+v, slow: %+v, stalled: %+v", idle, slow, stalled)
+	if watcher.aborted || stalled.aborted || l.IsBusy() {
+		t.Fatalf("nobody waits, but the watcher is %+v, the backup %+v", watcher, stalled)
+	}
+	other, reading := dial(t, l, "b:1")
+	l.Open(other, Jobs).Set(1)
+	if l.Tick(); watcher.aborted || reading.aborted || !stalled.aborted {
+		t.Errorf("watcher: %+v, reading: %+v, stalled: %+v", watcher, reading, stalled)
 	}
 }
 

@@ -3,6 +3,7 @@ package admission
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -188,10 +189,23 @@ func (h *Hold) refuse() error {
 	held, total, size, limit := b.held[a], b.total, b.size, b.limit(a)
 	a.ledger.mu.Unlock()
 	if held >= limit {
-		return a.refuse(b.name, "is limited to %d %s", limit, b.name)
+		return limitError{a.refuse(b.name, "is limited to %d %s", limit, b.name)}
 	}
 	return a.refuse(b.name, "has %d of this node's %d %s, and others have %d",
 		held, size, b.name, total-held)
+}
+
+// limitError refuses a caller that holds all that it may, however idle the node is.
+type limitError struct{ error }
+
+// Unwrap returns the refusal.
+func (e limitError) Unwrap() error { return e.error }
+
+// IsOverload reports whether a request was refused for load. It had no effect, and may succeed
+// later even if its caller gives back nothing.
+func IsOverload(err error) bool {
+	_, isLimit := errors.AsType[limitError](err)
+	return errors.Is(err, kv.ErrTooManyRequests) && !isLimit && !errors.Is(err, kv.ErrUncertain)
 }
 
 // Holders lists what each caller holds, in no order.

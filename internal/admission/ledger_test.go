@@ -101,14 +101,17 @@ func TestLargestHolderWaits(t *testing.T) {
 		if !l.Open(quiet, Events).Try(10<<20) || !l.Open(loud, Events).Try(10<<10) {
 			t.Error("another caller waits too, or a small hold")
 		}
+		if !l.IsBusy() {
+			t.Error("the ledger is not busy")
+		}
 		if !l.HasStalled(loud, stalledMaxIfShort) || l.HasStalled(quiet, stalledMaxIfShort) {
 			t.Error("only the largest holder should lose its stream early")
 		}
 		if err := <-refused; !errors.Is(err, kv.ErrTooManyRequests) {
 			t.Errorf("after its deadline: %v", err)
 		}
-		if l.HasStalled(loud, stalledMaxIfShort) || !l.HasStalled(quiet, stalledMax) {
-			t.Error("while nobody waits, all should have stalledMax")
+		if l.HasStalled(loud, time.Hour) || l.IsBusy() {
+			t.Error("while nobody waits, no stream should end")
 		}
 	})
 }

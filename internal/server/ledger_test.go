@@ -78,7 +78,7 @@ func (l limitedUser) held() (sum kv.Holder) {
 func TestSignInCountsItsConnection(t *testing.T) {
 	t.Parallel()
 	l := newLimitedUser(t, kv.Share{Connections: 1})
-	for _, want := range []codes.Code{codes.OK, codes.ResourceExhausted} {
+	for _, want := range []codes.Code{codes.OK, codes.Unavailable} {
 		_, conn := l.dial("")
 		req := &pb.AuthenticateRequest{Name: "ann", Password: "p"}
 		_, err := pb.NewAuthClient(conn).Authenticate(t.Context(), req)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
@@ -37,6 +38,7 @@ func (s *clientServer) newProbePort(c *node.Config, listeners []net.Listener) *p
 		server: httpapi.NewServer(http.HandlerFunc(s.serveProbe), c.Logger),
 	}
 	p.mux.TLS, p.mux.OnClientError = s.mux.TLS, s.mux.OnClientError
+	p.server.WriteTimeout = time.Minute // no ledger ends the answers that are not read here
 	p.server.ConnState = markAnswering
 	p.server.Protocols.SetUnencryptedHTTP2(true) // the Mux does the TLS
 	return p

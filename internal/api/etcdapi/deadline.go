@@ -18,7 +18,7 @@ func awaitNearDeadline(ctx context.Context, err error, age time.Duration) error 
 	deadline, ok := ctx.Deadline()
 	left := time.Until(deadline)
 	gaveUp := errors.Is(err, rpctypes.ErrGRPCTimeout) ||
-		errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) && age >= left
+		errors.Is(err, errTooMany) && age >= left
 	if !ok || !gaveUp || left > deadlineNear {
 		return err
 	}

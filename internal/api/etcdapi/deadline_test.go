@@ -21,7 +21,7 @@ func TestFailureNearDeadline(t *testing.T) {
 		{kv.ErrUncertain, 0, soon, codes.DeadlineExceeded},
 		{kv.ErrTimeout, time.Minute, time.Second, codes.Unavailable},
 		{kv.ErrTooManyRequests, soon, soon, codes.DeadlineExceeded},
-		{kv.ErrTooManyRequests, 0, soon, codes.ResourceExhausted},
+		{kv.ErrTooManyRequests, 0, soon, codes.Unavailable},
 		{kv.ErrCompacted, soon, soon, codes.OutOfRange},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -138,9 +138,7 @@ func (s *electionServer) Leader(
 func (a *API) leader(
 	ctx context.Context, prefix []byte,
 ) (first *kv.KeyValue, at kv.Revision, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
-	resp, err := a.readAll(ctx, &kv.RangeRequest{Range: kv.PrefixRange(prefix)})
+	resp, err := untilAdmitted(ctx, a, a.readAll, &kv.RangeRequest{Range: kv.PrefixRange(prefix)})
 	for i := range resp.KVs {
 		if first == nil || resp.KVs[i].CreateRevision < first.CreateRevision {
 			first = &resp.KVs[i]

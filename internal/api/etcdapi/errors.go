@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -11,6 +12,25 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
+
+// A refusal for load has the code Unavailable, the only one that etcd's clients retry. But clientv3
+// turns etcd's text into ErrTooManyRequests, whatever the code, and then retries no unary call.
+var (
+	errTooMany    = status.Error(codes.Unavailable, rpctypes.ErrTooManyRequests.Error())
+	errRetryLater = status.Error(codes.Unavailable,
+		"retry later: "+rpctypes.ErrTooManyRequests.Error())
+)
+
+// refusalOf returns a method's refusal for load. clientv3 never repeats a write, so those keep the
+// text by which its callers know that nothing was changed.
+func refusalOf(method string) error {
+	switch service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {
+	case service == "etcdserverpb.KV" && !strings.HasPrefix(name, "Range"),
+		service == "v3lockpb.Lock", service == "v3electionpb.Election":
+		return errTooMany
+	}
+	return errRetryLater
+}
 
 // errorTable maps the store's errors to etcd's. The first match wins, so ErrUncertain
 // comes before all others that an error may wrap.
@@ -33,8 +53,8 @@ var errorTable = []struct{ sentinel, answer error }{
 	{kv.ErrUnfinished, rpctypes.ErrGRPCTimeout},
 	{kv.ErrNoLeader, rpctypes.ErrGRPCNoLeader},
 	{kv.ErrTimeout, rpctypes.ErrGRPCTimeout},
-	{kv.ErrConflict, rpctypes.ErrGRPCRequestTooManyRequests},
-	{kv.ErrTooManyRequests, rpctypes.ErrGRPCRequestTooManyRequests},
+	{kv.ErrConflict, errTooMany},
+	{kv.ErrTooManyRequests, errTooMany},
 	{kv.ErrStopped, rpctypes.ErrGRPCStopped},
 	{kv.ErrNotReady, rpctypes.ErrGRPCNoLeader},
 	{kv.ErrFenced, rpctypes.ErrGRPCCorrupt}, // as from an etcd that is fenced

@@ -42,6 +42,7 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 			Timeout: opts.KeepaliveTimeout,
 		},
 		Admitter: admitter, HasStalled: admitter.hasStalled, HoldHeader: a.limiters.holdHeader,
+		IsBusy:      a.limiters.ledger.IsBusy,
 		ConnContext: opts.ConnContext, DialHTTP: opts.DialHTTP, Opened: opts.Opened,
 	})
 	wrapped := middleware{

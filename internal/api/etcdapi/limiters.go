@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 
 	"github.com/miruvor/miruvor/internal/admission"
@@ -65,7 +64,7 @@ func (r *limiters) admit(
 		if ticket := port.Admit(cmp.Or(user, admission.AccountOf(ctx)), conn, 0); ticket != nil {
 			return portSlot{ticket}, nil
 		}
-		return nil, rpctypes.ErrGRPCRequestTooManyRequests
+		return nil, refusalOf(method)
 	}
 	resource := admission.Calls
 	if method == "/etcdserverpb.Watch/Watch" {
@@ -73,7 +72,7 @@ func (r *limiters) admit(
 	}
 	call, err := r.ledger.Begin(admission.WithAccount(ctx, user), resource)
 	if err != nil {
-		return nil, toEtcdError(err)
+		return nil, refusalOf(method)
 	}
 	return countedCall{call}, nil
 }
@@ -91,7 +90,7 @@ type portSlot struct{ *admission.Ticket }
 // Reserve implements grpcserver.Slot.
 func (s portSlot) Reserve(bytes int) error {
 	if !s.Ticket.Reserve(bytes) {
-		return rpctypes.ErrGRPCRequestTooManyRequests
+		return errTooMany
 	}
 	return nil
 }

@@ -1,11 +1,10 @@
 package etcdapi
 
 import (
-	"errors"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kvfake"
@@ -31,9 +30,7 @@ func TestOtherCallsAreBounded(t *testing.T) {
 	}
 	for range 2 {
 		for _, method := range []string{renew, "/v3lockpb.Lock/Lock"} {
-			if _, err := g.Admit(t.Context(), method, nil); !errors.Is(
-				err, rpctypes.ErrGRPCRequestTooManyRequests,
-			) {
+			if _, err := g.Admit(t.Context(), method, nil); status.Code(err) != codes.Unavailable {
 				t.Errorf("%s, one too many: %v", method, err)
 			}
 		}

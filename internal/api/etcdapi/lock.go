@@ -60,9 +60,7 @@ func (a *API) lock(
 // checkQueued returns the current revision, or an error if the entry is no longer in
 // the queue.
 func (a *API) checkQueued(ctx context.Context, p queueEntry) (kv.Revision, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
-	resp, err := a.store.Range(ctx, kv.RangeRequest{Range: kv.PointRange(p.key)})
+	resp, err := untilAdmitted(ctx, a, a.store.Range, kv.RangeRequest{Range: kv.PointRange(p.key)})
 	if err != nil {
 		return 0, err
 	}
@@ -79,9 +77,8 @@ func (s *lockServer) Unlock(
 	if len(r.Key) == 0 {
 		return nil, recipeError(rpctypes.ErrGRPCEmptyKey)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.api.requestTimeout)
-	defer cancel()
-	resp, err := kv.Delete(ctx, s.api.store, kv.DeleteRequest{Range: kv.PointRange(r.Key)})
+	remove := kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(r.Key)}}
+	resp, err := untilAdmitted(ctx, s.api, s.api.store.Txn, kv.TxnRequest{Success: []kv.Op{remove}})
 	if err != nil {
 		return nil, recipeError(err)
 	}

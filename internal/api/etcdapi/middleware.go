@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"runtime/debug"
 	"slices"
@@ -54,7 +55,7 @@ var waitingMethods = map[string]bool{
 
 func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHandler {
 	methodMetrics, started := g.metrics.method(name), g.metrics.compat.method(name, unary)
-	waits, rated := waitingMethods[name], isRated(name)
+	waits, rated, refusal := waitingMethods[name], isRated(name), refusalOf(name)
 	return func(
 		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
 	) (answer any, err error) {
@@ -71,6 +72,9 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			if err != nil {
 				request.Fail(err)
 				err = awaitNearDeadline(ctx, err, request.Age())
+				if errors.Is(err, errTooMany) {
+					err = refusal
+				}
 			}
 			methodMetrics.observe(err, request.Age())
 		}()

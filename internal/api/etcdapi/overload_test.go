@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -84,8 +85,8 @@ func (f *flood) put(ctx context.Context) {
 	switch st := status.Convert(err); {
 	case err == nil:
 		f.served = append(f.served, took)
-	case st.Code() == codes.ResourceExhausted &&
-		st.Message() == "etcdserver: too many requests":
+	case st.Code() == codes.Unavailable &&
+		strings.HasSuffix(st.Message(), "etcdserver: too many requests"):
 		f.refused = append(f.refused, took)
 	default:
 		f.failed = append(f.failed, err)

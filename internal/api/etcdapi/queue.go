@@ -6,11 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -48,9 +51,8 @@ func (a *API) leaseOrNew(ctx context.Context, given int64) (kv.LeaseID, error) {
 	if given != 0 {
 		return kv.LeaseID(given), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
-	lease, err := a.store.LeaseGrant(ctx, kv.LeaseGrantRequest{TTL: queueLeaseSeconds})
+	lease, err := untilAdmitted(ctx, a, a.store.LeaseGrant,
+		kv.LeaseGrantRequest{TTL: queueLeaseSeconds})
 	return lease.ID, err
 }
 
@@ -59,11 +61,9 @@ func (a *API) leaseOrNew(ctx context.Context, given int64) (kv.LeaseID, error) {
 func (a *API) enqueue(
 	ctx context.Context, prefix []byte, lease kv.LeaseID, value []byte,
 ) (p queueEntry, found *kv.KeyValue, at kv.Revision, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
 	p = queueEntry{key: fmt.Appendf(bytes.Clone(prefix), "%x", int64(lease)), lease: lease}
 	count := kv.Op{Range: &kv.RangeRequest{Range: kv.PrefixRange(prefix), CountOnly: true}}
-	resp, err := a.store.Txn(ctx, kv.TxnRequest{
+	resp, err := untilAdmitted(ctx, a, a.store.Txn, kv.TxnRequest{
 		Compares: []kv.Compare{{Key: p.key, Target: kv.CompareCreate, Relation: kv.Equal}},
 		Success:  []kv.Op{{Put: &kv.PutRequest{Key: p.key, Value: value, Lease: lease}}, count},
 		Failure:  []kv.Op{{Range: &kv.RangeRequest{Range: kv.PointRange(p.key)}}, count},
@@ -84,9 +84,7 @@ func (a *API) enqueue(
 // ifQueued runs op if the entry is still in the queue. The response says whether it
 // was.
 func (a *API) ifQueued(ctx context.Context, p queueEntry, op kv.Op) (kv.TxnResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
-	return a.store.Txn(ctx, kv.TxnRequest{
+	return untilAdmitted(ctx, a, a.store.Txn, kv.TxnRequest{
 		Compares: []kv.Compare{{
 			Key: p.key, Target: kv.CompareCreate, Relation: kv.Equal, Number: int64(p.created),
 		}},
@@ -96,8 +94,9 @@ func (a *API) ifQueued(ctx context.Context, p queueEntry, op kv.Op) (kv.TxnRespo
 
 // dequeue removes an entry, even if ctx has ended.
 func (a *API) dequeue(ctx context.Context, p queueEntry) (kv.TxnResponse, error) {
-	return a.ifQueued(context.WithoutCancel(ctx), p,
-		kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(p.key)}})
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.requestTimeout)
+	defer cancel()
+	return a.ifQueued(ctx, p, kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(p.key)}})
 }
 
 // waitTurn waits until p is the first entry of its queue. waited is also true if p was
@@ -106,7 +105,7 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 	if p.alone {
 		return false, nil
 	}
-	for {
+	for refusals := 0; ; {
 		before, queued, at, err := a.queueBefore(ctx, prefix, p)
 		if err != nil || len(before) == 0 {
 			return waited || err == nil && !queued, err
@@ -116,7 +115,11 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 		last := slices.MaxFunc(before, func(a, b kv.KeyValue) int {
 			return cmp.Compare(a.CreateRevision, b.CreateRevision)
 		})
-		if err := a.waitDelete(ctx, last.Key, at); err != nil {
+		if err = a.waitDelete(ctx, last.Key, at); admission.IsOverload(err) {
+			err = backOff(ctx, refusals)
+			refusals++
+		}
+		if err != nil {
 			return waited, err
 		}
 	}
@@ -127,9 +130,8 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 func (a *API) queueBefore(
 	ctx context.Context, prefix []byte, p queueEntry,
 ) (first []kv.KeyValue, queued bool, at kv.Revision, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
-	defer cancel()
-	resp, err := a.readAll(ctx, &kv.RangeRequest{Range: kv.PrefixRange(prefix), KeysOnly: true})
+	resp, err := untilAdmitted(ctx, a, a.readAll,
+		&kv.RangeRequest{Range: kv.PrefixRange(prefix), KeysOnly: true})
 	for _, other := range resp.KVs {
 		if other.CreateRevision < p.created {
 			first = append(first, other)
@@ -183,10 +185,48 @@ func (a *API) watchUntil(
 	}
 }
 
+// untilAdmitted makes a request of a lock or an election, and repeats it while it is refused for
+// load. No client repeats such a call, and one that did would lose its place in the queue.
+func untilAdmitted[Request, Response any](
+	ctx context.Context, a *API, do func(context.Context, Request) (Response, error), req Request,
+) (Response, error) {
+	for refusals := 0; ; refusals++ {
+		try, cancel := context.WithTimeout(ctx, a.requestTimeout)
+		resp, err := do(try, req)
+		cancel()
+		if !admission.IsOverload(err) {
+			return resp, err
+		}
+		if err := backOff(ctx, refusals); err != nil {
+			return resp, err
+		}
+	}
+}
+
+// The pause after a refusal is random. Its limit doubles from backOffMin, to about a second.
+const (
+	backOffMin          = 20 * time.Millisecond
+	backOffDoublingsMax = 6
+)
+
+// backOff pauses after some refusals, or returns why ctx has ended.
+func backOff(ctx context.Context, refusals int) error {
+	select {
+	case <-time.After(rand.N(backOffMin << min(refusals, backOffDoublingsMax))):
+		return nil
+	case <-ctx.Done():
+		return waitError(ctx, nil)
+	}
+}
+
 // recipeError converts an error as etcd does for locks and elections: with the text of
-// the error, but the code Unknown.
+// the error, but the code Unknown. A refusal for load keeps the code that clients retry.
 func recipeError(err error) error {
-	st := status.Convert(toEtcdError(err))
+	err = toEtcdError(err)
+	if errors.Is(err, errTooMany) {
+		return err
+	}
+	st := status.Convert(err)
 	switch st.Code() {
 	case codes.Canceled, codes.DeadlineExceeded:
 		return st.Err()

@@ -2,9 +2,13 @@ package etcdapi_test
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 
@@ -86,4 +90,60 @@ func TestFailedRepetitionKeepsTheEntry(t *testing.T) {
 			t.Errorf("%s has %d entries after %v: %v", name, len(left.KVs), failure, err)
 		}
 	}
+}
+
+// overloaded is a store that refuses every other range, transaction and watch stream.
+type overloaded struct {
+	*kvfake.Store
+	ranges, txns, watches atomic.Int64
+}
+
+func (s *overloaded) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if !req.Empty() && s.ranges.Add(1)%2 == 1 {
+		return kv.RangeResponse{}, kv.ErrTooManyRequests
+	}
+	return s.Store.Range(ctx, req)
+}
+
+func (s *overloaded) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	if s.txns.Add(1)%2 == 1 {
+		return kv.TxnResponse{}, kv.ErrTooManyRequests
+	}
+	return s.Store.Txn(ctx, req)
+}
+
+func (s *overloaded) Watch(ctx context.Context) (kv.WatchStream, error) {
+	if s.watches.Add(1)%2 == 1 {
+		return nil, kv.ErrTooManyRequests
+	}
+	return s.Store.Watch(ctx)
+}
+
+// clientv3 repeats a get and resumes a watch, and the node repeats the requests of a lock. Only
+// the caller of a write sees a refusal, by etcd's name.
+func TestRefusalsAreRetried(t *testing.T) {
+	client, ctx := etcdClient(t, &overloaded{Store: kvfake.New()}), t.Context()
+	if _, err := client.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrTooManyRequests) {
+		t.Errorf("a put: %v", err)
+	}
+	if _, err := client.Get(ctx, "k"); err != nil {
+		t.Errorf("a get: %v", err)
+	}
+	if first := <-client.Watch(ctx, "k", clientv3.WithCreatedNotify()); first.Err() != nil {
+		t.Errorf("a watch: %v", first.Err())
+	}
+	service := v3lockpb.NewLockClient(client.ActiveConnection())
+	var callers sync.WaitGroup
+	for range 4 {
+		callers.Go(func() {
+			lock, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("job")})
+			if err == nil {
+				_, err = service.Unlock(ctx, &v3lockpb.UnlockRequest{Key: lock.Key})
+			}
+			if err != nil {
+				t.Errorf("a lock: %v", err)
+			}
+		})
+	}
+	callers.Wait()
 }

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -149,6 +150,7 @@ func (r *watchReceiver) freeID() int64 {
 // refuse rejects a watch after an error of the store, or returns that if the stream has to end.
 func (r *watchReceiver) refuse(err error) error {
 	switch {
+	case admission.IsOverload(err): // clients resume the watches of a stream, but no rejected one
 	case errors.Is(err, kv.ErrInvalid), errors.Is(err, kv.ErrTooManyRequests),
 		errors.Is(err, kv.ErrTenantNotFound), errors.Is(err, kv.ErrTenantLost):
 		return r.reject(err)

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
@@ -110,12 +111,18 @@ func TestWatchRequests(t *testing.T) {
 	}
 }
 
-// If a watch exceeds a limit of the stream or of the store, only that watch is refused.
-// Other errors of the store end the stream.
+// If a watch exceeds a limit of the stream or of its caller, only that watch is refused.
+// Other errors of the store end the stream, which clients then resume.
 func TestWatchesRefused(t *testing.T) {
 	r, stream := newReceiver(t)
 	any := createRequest(&pb.WatchCreateRequest{Key: []byte("k")})
 	stream.failure = kv.ErrTooManyRequests
+	if err := r.handle(any); !errors.Is(err, kv.ErrTooManyRequests) {
+		t.Errorf("an overloaded store: %v", err)
+	}
+	ledger := admission.NewLedger(admission.Config{})
+	ledger.Open(t.Context(), admission.Snapshots).Set(1)
+	_, stream.failure = ledger.Take(t.Context(), admission.Snapshots, 1) // a caller's limit
 	if reply := r.reply(t, any); !reply.Canceled || !reply.Created || reply.WatchId != -1 {
 		t.Errorf("told %v", reply)
 	}

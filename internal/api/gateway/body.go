@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -110,6 +111,8 @@ func statusOf(ctx context.Context, err error) *status.Status {
 	return status.Convert(err)
 }
 
+const tooManyRequests = "etcdserver: too many requests"
+
 // answerError is the runtime.ErrorHandlerFunc that does.
 func answerError(
 	ctx context.Context, mux *runtime.ServeMux, form runtime.Marshaler, w http.ResponseWriter,
@@ -117,6 +120,9 @@ func answerError(
 ) {
 	if errors.Is(context.Cause(ctx), kv.ErrTooManyRequests) {
 		err = statusOf(ctx, err).Err()
+	}
+	if text := status.Convert(err).Message(); strings.HasSuffix(text, tooManyRequests) {
+		err = status.Error(codes.ResourceExhausted, tooManyRequests) // HTTP's clients retry a 429
 	}
 	runtime.DefaultHTTPErrorHandler(ctx, mux, form, w, r, err)
 }

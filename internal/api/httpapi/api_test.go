@@ -247,11 +247,13 @@ func TestServerBounds(t *testing.T) {
 	server := httpapi.NewServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	for name, bound := range map[string]time.Duration{
 		"read header": server.ReadHeaderTimeout, "read": server.ReadTimeout,
-		"write": server.WriteTimeout,
 	} {
 		if bound <= 0 || bound > 5*time.Minute {
 			t.Errorf("the %s timeout is %v", name, bound)
 		}
+	}
+	if server.WriteTimeout != 0 {
+		t.Errorf("a slow reader is cut off after %v", server.WriteTimeout)
 	}
 	if server.IdleTimeout <= time.Hour || server.IdleTimeout > 2*time.Hour {
 		t.Errorf("a connection may be idle for %v", server.IdleTimeout)

@@ -52,7 +52,6 @@ func (a *backupAPI) backup(w http.ResponseWriter, r *http.Request) error {
 	if !strings.Contains(r.Header.Get("TE"), "trailers") {
 		panic(http.ErrAbortHandler) // or the client would take the file for complete
 	}
-	out.extendDeadline()
 	w.Header().Set(kvjson.ErrorTrailer, err.Error())
 	return nil
 }
@@ -76,12 +75,7 @@ func (d *download) Write(p []byte) (int, error) {
 		header.Set("Content-Type", "application/octet-stream")
 		header.Set("Trailer", kvjson.ErrorTrailer)
 	}
-	d.extendDeadline()
 	return d.w.Write(p)
-}
-
-func (d *download) extendDeadline() {
-	_ = http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
 // uploadSilenceMax outlasts the retries of a client that reads from a bucket.
@@ -115,7 +109,6 @@ func (a *backupAPI) restoreTenant(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	in := &upload{body: r.Body, rc: http.NewResponseController(w)}
-	_ = in.rc.SetWriteDeadline(time.Time{})
 	name = strings.TrimSuffix(name, "/restore")
 	src, err := a.service.Load(r.Context(), name, q.values.Get("from_tenant"), in)
 	if err != nil {

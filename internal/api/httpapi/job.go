@@ -36,7 +36,6 @@ func (a *api) runJob(
 	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	out := &jobStream{w: w, stream: stream{rc: http.NewResponseController(w)}}
-	_ = out.rc.SetWriteDeadline(time.Time{})
 	var progress inspect.Progress
 	var reporting sync.WaitGroup
 	stop := func() { cancel(); reporting.Wait() }
@@ -48,7 +47,6 @@ func (a *api) runJob(
 	}
 	report, err := job(ctx, &progress)
 	stop()
-	_ = out.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	if err != nil {
 		if a.draining.Err() != nil {
 			err = kv.ErrStopped

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/follow"
@@ -49,10 +48,7 @@ func (a *api) promote(w http.ResponseWriter, r *http.Request, tenant string) err
 	case follower == nil:
 		return errCannotFollow
 	}
-	response := http.NewResponseController(w)
-	_ = response.SetWriteDeadline(time.Time{}) // fails only without a connection
 	result, err := follower.Promote(ctx, req)
-	_ = response.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if err != nil {
 		return err
 	}

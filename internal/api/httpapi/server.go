@@ -11,8 +11,6 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	// readTimeout limits how long a slow request body can hold an admission slot.
 	readTimeout = 20 * time.Second
-	// writeTimeout also bounds a profile's duration. Streams extend it.
-	writeTimeout = 60 * time.Second
 	// idleTimeout is longer than the timeouts of all common load balancers, an hour for
 	// Envoy: if they close connections first, no request is sent into a closed one.
 	idleTimeout = time.Hour + time.Minute
@@ -21,9 +19,9 @@ const (
 	headerBytesMax = 512 << 10
 )
 
-// NewServer returns a server for the handler that New made, over HTTP/1.1, with limits
-// for all times and sizes. The caller serves and shuts it down; a shutdown ends the
-// watches.
+// NewServer returns a server for the handler that New made, over HTTP/1.1, with limits for the
+// times and sizes of requests. A response has no deadline: the ledger ends one that is not read
+// once others need its memory. The caller serves and shuts it down; a shutdown ends the watches.
 func NewServer(handler http.Handler, logger *slog.Logger) *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -32,7 +30,6 @@ func NewServer(handler http.Handler, logger *slog.Logger) *http.Server {
 		Handler:           handler,
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),

@@ -4,19 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// The limits of a stream: the size of a page, and the time that the client has to
-// receive it.
+// The limits of the page of a stream.
 const (
-	streamKeysMax      = 1000
-	streamBytesMax     = 256 << 10
-	streamWriteTimeout = 30 * time.Second
+	streamKeysMax  = 1000
+	streamBytesMax = 256 << 10
 )
 
 // stream answers with a range of any length, a line for each key, all at one revision.
@@ -102,12 +99,10 @@ func (s *stream) send(w http.ResponseWriter, page *kv.RangeResponse) bool {
 
 // write sends the buffer, and reports whether the client still receives.
 func (s *stream) write(w http.ResponseWriter) bool {
-	// Both are refused by a writer that has no connection, as in tests.
-	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	if _, err := w.Write(s.buf); err != nil {
 		return false
 	}
-	_ = s.rc.Flush()
+	_ = s.rc.Flush() // a writer without a connection, as in tests, refuses
 	return true
 }
 

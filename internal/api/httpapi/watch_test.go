@@ -135,25 +135,18 @@ func TestShutdownEndsWatches(t *testing.T) {
 	})
 }
 
-// TestDeafClient: a client that reads nothing for too long is disconnected, and its
-// watch freed.
-func TestDeafClient(t *testing.T) {
+// TestSlowClient: a client gets its event, however long it takes to read it.
+func TestSlowClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, net := kvfake.New(), newPipes(t)
-		_, registry := net.serve("a:1", fake)
-		resp := net.get("http://a:1/v1/watch?revision=1")
+		net.serve("a:1", fake)
+		resp := net.get("http://a:1/v1/watch?revision=1", "Accept", ndjson)
 		// One of these does not fit into the buffers of a client that does not read.
 		put(t, fake, "a", make([]byte, 1<<20))
-		time.Sleep(29 * time.Second)
-		if open := metric(t, registry, "miruvor_http_watches"); open != 1 {
-			t.Errorf("%v watches are open after 29 s, want 1", open)
-		}
-		time.Sleep(2 * time.Second)
-		if open := metric(t, registry, "miruvor_http_watches"); open != 0 {
-			t.Errorf("%v watches are open after 31 s, want 0", open)
-		}
-		if _, err := io.ReadAll(resp.Body); err == nil {
-			t.Error("the answer ends as if it was whole")
+		time.Sleep(time.Hour)
+		var message kvjson.Message
+		if err := json.NewDecoder(resp.Body).Decode(&message); len(message.Events) != 1 {
+			t.Errorf("%d events arrive: %v", len(message.Events), err)
 		}
 	})
 }

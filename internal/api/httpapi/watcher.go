@@ -254,8 +254,6 @@ func (s *watcher) finish(buf []byte) []byte {
 
 // write writes the buffer, and reports whether the client still receives.
 func (s *watcher) write() bool {
-	// A writer without a connection, as in tests, refuses deadlines.
-	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, err := s.w.Write(s.buf)
 	return err == nil
 }

@@ -83,7 +83,7 @@ func (c *conn) admit(r *request) (a admission, err error) {
 	a.slot, err = admitter.Admit(r.ctx, r.method.path, r.md)
 	if refusal, ok := errors.AsType[ConnRefusedError](err); ok {
 		c.drain()
-		return a, status.Error(codes.ResourceExhausted, refusal.Error())
+		return a, status.Error(codes.Unavailable, refusal.Error())
 	}
 	if err == nil && a.slot != nil && r.headerBytes > shortHeaderBytes {
 		if err = a.slot.Reserve(r.headerBytes); err != nil {

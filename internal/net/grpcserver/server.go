@@ -31,6 +31,8 @@ type Options struct {
 	// HasStalled, if not nil, is asked every second while a client reads nothing of a call. True
 	// ends the call. gRPC's clients report Unavailable for a stream.
 	HasStalled func(ctx context.Context, unread time.Duration) bool
+	// IsBusy reports whether unread unary and relayed responses must make room. nil means always.
+	IsBusy func() bool
 	// HoldHeader, unless nil, reserves memory for a long header until ctx ends. After an error the
 	// connection is closed.
 	HoldHeader func(ctx context.Context, bytes int) error

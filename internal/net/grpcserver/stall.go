@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// stallChecksMax is the number of consecutive checks without progress after which a
-	// unary response is abandoned. An unsent response holds its Slot at the expense of
-	// other calls. Counting checks instead of time keeps a pause of this process from
-	// failing calls.
+	// stallChecksMax is the number of consecutive checks without progress after which a busy
+	// server abandons a unary or a relayed response. HasStalled does not know what these hold: a
+	// Slot, or the memory of another connection. Counting checks instead of time keeps a pause of
+	// this process from failing calls.
 	stallChecksMax  = 10
 	stallCheckEvery = time.Second
 )
@@ -54,13 +54,14 @@ func (st *stream) stopStallTimerLocked() {
 	}
 }
 
-// checkStall abandons a response that the client has stopped reading. If the socket
-// itself is blocked, it closes the connection, because the handler may be the goroutine
-// stuck in Write.
+// checkStall abandons a response that the client has stopped reading, if others need what it
+// holds. If the socket itself is blocked, it closes the connection, because the handler may be the
+// goroutine stuck in Write.
 func (st *stream) checkStall() {
 	checks, blocked := st.countStall()
-	hasStalled := st.conn.server.opts.HasStalled
-	ends := st.method.unary != nil && checks >= stallChecksMax ||
+	hasStalled, isBusy := st.conn.server.opts.HasStalled, st.conn.server.opts.IsBusy
+	isLate := checks >= stallChecksMax && (st.method.unary != nil || st.method == relayed)
+	ends := isLate && (isBusy == nil || isBusy()) ||
 		checks > 0 && hasStalled != nil && hasStalled(st, time.Duration(checks)*stallCheckEvery)
 	switch {
 	case !ends:

@@ -19,17 +19,36 @@ import (
 // connection has the largest.
 func longAnswers(t *testing.T, window uint32) (*raw, *fakeLimit) {
 	t.Helper()
+	return longAnswersUnless(t, window, nil)
+}
+
+// longAnswersUnless is longAnswers with Options.IsBusy.
+func longAnswersUnless(t *testing.T, window uint32, isBusy func() bool) (*raw, *fakeLimit) {
+	t.Helper()
 	e := &echo{unary: func(
 		context.Context, *wrapperspb.BytesValue,
 	) (*wrapperspb.BytesValue, error) {
 		return wrapperspb.Bytes(make([]byte, 4<<20)), nil
 	}}
 	limit := &fakeLimit{most: math.MaxInt32, ended: map[codes.Code]int{}}
-	_, dial := servePipes(t, e, grpcserver.Options{Admitter: limit})
+	_, dial := servePipes(t, e, grpcserver.Options{Admitter: limit, IsBusy: isBusy})
 	r := rawFrames(t, dial())
 	r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
 	r.must(r.WriteWindowUpdate(0, 1<<30))
 	return r, limit
+}
+
+// TestAnswerWaitsOnAQuietServer: a client may pause for as long as nobody needs what it holds.
+func TestAnswerWaitsOnAQuietServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, limit := longAnswersUnless(t, 1<<30, func() bool { return false })
+		r.must(r.conn.SetDeadline(time.Time{}))
+		r.call(1)
+		time.Sleep(5 * time.Minute)
+		go func() { _, _ = io.Copy(io.Discard, r.conn) }()
+		synctest.Wait()
+		limit.check(t, 0, map[codes.Code]int{codes.OK: 1})
+	})
 }
 
 // TestPausedClientReleasesItsSlot: a client that no longer reads its socket is disconnected.
