@@ -100,7 +100,7 @@ func (a *audience) takeSoon() {
 	a.taking = true
 	a.hub.node.whenRunning(a.watcher.pause(), func() {
 		a.taking = false
-		if a.watcher.audience == a {
+		if a.watcher.audience == a && len(a.queue) > 0 {
 			a.take()
 			a.takeSoon()
 		}
@@ -118,6 +118,19 @@ func (a *audience) take() {
 		a.hub.post(func(now wire.Instant) { a.hub.machine.Consumed(now, a.id, bytes) })
 	}
 	a.hear(&d.Response)
+	if a.c().cfg.Seed%13 == 11 && len(a.queue) > 1 {
+		a.hub.post(a.giveBack)
+	}
+}
+
+// giveBack returns the queue to the hub, as a slow client's stream does on a crowded node.
+func (a *audience) giveBack(now wire.Instant) {
+	keep := a.hub.machine.TakeBack(a.id, a.queue)
+	for _, d := range a.queue[keep:] {
+		a.hub.machine.Consumed(now, a.id, d.Bytes)
+	}
+	a.queue = a.queue[:keep]
+	a.hub.machine.Granted(now, a.id)
 }
 
 // hear adds a response to its watch.

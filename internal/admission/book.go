@@ -147,8 +147,5 @@ func (b *book) remove(w *waiter) {
 // isShort reports whether somebody waits for the resource, or it is overdrawn.
 func (b *book) isShort() bool { return len(b.lines) > 0 || b.total > b.size }
 
-// isShortDueTo reports whether the resource is short, and an account is among its large holders:
-// it has at least half of the mean.
-func (b *book) isShortDueTo(a *Account) bool {
-	return b.isShort() && 2*b.held[a]*int64(len(b.held)) >= b.total
-}
+// isLargeHolder reports whether an account has at least half of the mean.
+func (b *book) isLargeHolder(a *Account) bool { return 2*b.held[a]*int64(len(b.held)) >= b.total }

@@ -224,12 +224,12 @@ func (l *Ledger) hasStalled(c *Conn, unread time.Duration) bool {
 	}
 	owner := c.owner.Load()
 	for r := Answers; r.isMemory(); r++ {
-		if c.held[r] > 0 && l.books[r].isShortDueTo(owner) {
+		if c.held[r] > 0 && l.isShort(r) && l.books[r].isLargeHolder(owner) {
 			return true
 		}
 	}
 	blocksJobs := c.held[Jobs] > 0 && !l.books[Jobs].fits(owner, 1, 0)
-	blocksFiles := c.held[Files] > 0 && l.books[Files].isShort()
+	blocksFiles := c.held[Files] > 0 && l.isShort(Files)
 	return unread >= stalledJobMax && (blocksJobs || blocksFiles)
 }
 
@@ -244,11 +244,16 @@ func (l *Ledger) IsBusy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for r := Answers; r.isMemory(); r++ {
-		if l.books[r].isShort() {
+		if l.isShort(r) {
 			return true
 		}
 	}
 	return false
+}
+
+// isShort reports whether a resource is short, and only ending calls can free it.
+func (l *Ledger) isShort(r Resource) bool {
+	return l.books[r].isShort() && (r != Events || l.eventsGrace == 0)
 }
 
 // Tick closes the connections that were refused, and those whose clients don't read what others
@@ -257,6 +262,7 @@ func (l *Ledger) Tick() {
 	var stalled, refused []*Conn
 	l.mu.Lock()
 	l.forgetGuests()
+	l.eventsGrace = max(l.eventsGrace-TickInterval, 0)
 	for _, c := range l.conns {
 		if c.socket == nil {
 			continue

@@ -43,6 +43,8 @@ type Ledger struct {
 	users, guests map[string]*Account
 	conns         map[ConnID]*Conn
 	lastConn      ConnID
+	// eventsGrace is for how much longer a shortage of Events ends no stream: see Unread.GaveBack.
+	eventsGrace time.Duration
 }
 
 // NewLedger returns an empty ledger.

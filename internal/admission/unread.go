@@ -27,6 +27,10 @@ const (
 	SendBufferBytes = 32 << 10
 	// grantedFor is how long memory stays reserved for a response. Its watch may have ended.
 	grantedFor = 5 * time.Second
+	// A stream gives back its queue after slowAfter without progress, once streams hold one part in
+	// crowdedDivisor of the memory. Until then the queue protects its events from a compaction.
+	slowAfter      = 2 * TickInterval
+	crowdedDivisor = 4
 )
 
 type sharingKey struct{}
@@ -106,6 +110,25 @@ func (u *Unread) Tick(inQueue func() int) {
 		u.stalled = max(u.shared+int64(inQueue()), 0)
 		u.settle()
 	}
+}
+
+// MustGiveBack reports whether the stream should drop its queue, and read those events later.
+func (u *Unread) MustGiveBack() bool {
+	if u.queued == 0 || u.unread < slowAfter {
+		return false
+	}
+	l, b := u.hold.account.ledger, u.hold.book
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return b.total > b.size/crowdedDivisor
+}
+
+// GaveBack notes that it has done so. As long as streams free memory this way, none ends for it.
+func (u *Unread) GaveBack() {
+	l := u.hold.account.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.eventsGrace = slowAfter + 2*TickInterval
 }
 
 func (u *Unread) need() int64 { return u.queued + u.sending + u.stalled }

@@ -115,7 +115,9 @@ type watchStream struct {
 	pacer  admission.EventPacer
 	// paused is set while charge has paused the stream.
 	paused bool
-	unread admission.Unread
+	// gaveBack is set from giveBack until the client wants more.
+	gaveBack bool
+	unread   admission.Unread
 }
 
 // Add implements kv.WatchStream.
@@ -327,8 +329,12 @@ func (s *watchStream) reserve(bytes int) bool {
 func (s *watchStream) noteSent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closed {
-		s.unread.Sent()
+	if s.closed {
+		return
+	}
+	if s.unread.Sent(); s.gaveBack {
+		s.gaveBack = false
+		s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Granted(now, s.id) })
 	}
 }
 
@@ -354,6 +360,26 @@ func (s *watchStream) tick() {
 		}
 		return shared
 	})
+	if s.unread.MustGiveBack() {
+		s.hub.put(s.giveBack)
+	}
+}
+
+// giveBack returns the queue of a slow client to the hub, on whose goroutine it runs.
+func (s *watchStream) giveBack(_ wire.Instant, m *watch.Hub) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keep := m.TakeBack(s.id, s.queue)
+	if keep == len(s.queue) {
+		return
+	}
+	for i := keep; i < len(s.queue); i++ {
+		s.drop(&s.queue[i])
+	}
+	s.queue, s.gaveBack = slices.Delete(s.queue, keep, len(s.queue)), true
+	s.unread.GaveBack()
+	s.report()
+	s.wake() // the client may have begun to wait
 }
 
 // drop accounts for a response that the client does not get. s.mu is held.

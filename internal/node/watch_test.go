@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -295,6 +296,45 @@ func (c *testCluster) commits() []uint64 {
 		}
 	}
 	return list
+}
+
+// On a crowded node a slow client costs a position, and no queue.
+func TestSlowReaderGivesItsQueueBack(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityMemory})
+	c.awaitReady(0)
+	n := c.nodes[0]
+	n.ledger.SetSize(admission.Events, mib)
+	slow, err := n.Watch(t.Context())
+	if err == nil {
+		_, err = slow.Add(kv.WatchRequest{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want []kv.Revision
+	for range 50 {
+		want = append(want, c.put(0, "a", string(noise(10<<10))))
+	}
+	stream := slow.(*watchStream)
+	c.await("an empty queue", func() error {
+		stream.tick()
+		stream.mu.Lock()
+		defer stream.mu.Unlock()
+		if !stream.gaveBack || len(stream.queue) > 0 {
+			return fmt.Errorf("it has %d responses", len(stream.queue))
+		}
+		return nil
+	})
+	var got []kv.Revision
+	for len(got) < len(want) {
+		for _, e := range c.next(slow).Events {
+			got = append(got, e.KV.ModRevision)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("it gets %v, want %v", got, want)
+	}
 }
 
 // A client that does not read costs the others nothing, and misses nothing.

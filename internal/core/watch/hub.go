@@ -247,7 +247,7 @@ func (h *Hub) Consumed(now wire.Instant, on StreamID, bytes int) {
 	}
 }
 
-// Granted resumes a stream after Config.Reserve has refused it.
+// Granted resumes a stream after Config.Reserve has refused it, or after TakeBack.
 func (h *Hub) Granted(now wire.Instant, on StreamID) {
 	if s := h.streams[on]; s != nil {
 		s.starved = false

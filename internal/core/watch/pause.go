@@ -21,6 +21,34 @@ func (h *Hub) pauseAt(w *watch, after kv.Revision) {
 	w.pos = pos
 }
 
+// TakeBack lets a stream that is not read cost positions instead of a queue. queue has all its
+// deliveries that the receiver has not taken. The receiver drops those from index keep on, and
+// reports them to Consumed. If there are any, the stream gets nothing until Granted, and its
+// watches then read these events from the history.
+func (h *Hub) TakeBack(on StreamID, queue []Delivery) (keep int) {
+	s, keep := h.streams[on], len(queue)
+	isUnderway := func(d Delivery) bool { return d.Stream == on }
+	if s == nil || slices.ContainsFunc(h.effects.Deliveries, isUnderway) {
+		return keep
+	}
+	for ; keep > 0; keep-- {
+		resp := &queue[keep-1].Response
+		w := s.watches[resp.ID]
+		if len(resp.Events) == 0 || w == nil || w.state == unsynced {
+			break // a progress or an end vouches for what is before it, and a catch-up is running
+		}
+		if w.state == synced {
+			h.pause(w)
+		}
+		w.pos = resp.Events[0].KV.ModRevision - 1
+		for _, p := range s.progress {
+			p.waiting = append(p.waiting, w)
+		}
+		s.starved, s.overflow = true, overflow{}
+	}
+	return keep
+}
+
 // overflow is a batch of a catch-up that did not fit into a stream's queue for all its watches.
 // The others get it as the queue drains. Without it, thousands of watches of one range would read
 // the same history again for each few that fit.

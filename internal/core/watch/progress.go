@@ -48,7 +48,7 @@ func (h *Hub) answerProgress() {
 	})
 }
 
-// done reports whether all watches have reached the revision. A watch never goes back.
+// done reports whether all watches have reached the revision. Only TakeBack makes one go back.
 func (p *progress) done() bool {
 	for p.at != 0 && len(p.waiting) > 0 {
 		w := p.waiting[len(p.waiting)-1]

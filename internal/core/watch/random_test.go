@@ -37,7 +37,7 @@ type world struct {
 	unread StreamID
 	// starved are the streams that wait for memory.
 	starved []StreamID
-	counts  struct{ events, progresses int }
+	counts  struct{ events, progresses, takenBack int }
 }
 
 // stored is what the shards have: all events, what each replica has closed, and the compacted
@@ -276,6 +276,19 @@ func (w *world) take(on StreamID) bool {
 	return true
 }
 
+// takeBack makes a receiver give back what it has not read.
+func (w *world) takeBack(on StreamID) {
+	queue := w.queues[on]
+	keep := w.hub.TakeBack(on, queue)
+	for _, d := range queue[keep:] {
+		w.hub.Consumed(w.now, on, d.Bytes)
+		w.counts.takenBack++
+	}
+	if w.queues[on] = queue[:keep]; keep < len(queue) {
+		w.starved = append(w.starved, on)
+	}
+}
+
 // check checks each response of a watch at once.
 func (w *world) check(on StreamID, resp *kv.WatchResponse) {
 	if resp.ID == 0 {
@@ -361,6 +374,8 @@ func (w *world) step() {
 		w.floor = max(w.floor, w.current-kv.Revision(w.rng.IntN(30)))
 	case 1:
 		w.replaceUnread()
+	case 2, 3, 4, 5:
+		w.takeBack(StreamID(1 + w.rng.IntN(3)))
 	}
 	if w.remaps && w.rng.IntN(50) == 0 {
 		w.remap()
@@ -431,7 +446,7 @@ func (w *world) finish() {
 // Whatever happens, each watch gets each event of its range once, in order and in whole
 // revisions, from its start on.
 func TestRandomWorlds(t *testing.T) {
-	told, progress := 0, 0
+	told, progress, takenBack := 0, 0, 0
 	worlds := uint64(100)
 	if testing.Short() {
 		worlds = 50
@@ -465,8 +480,10 @@ func TestRandomWorlds(t *testing.T) {
 			}
 		})
 		told, progress = told+w.counts.events, progress+w.counts.progresses
+		takenBack += w.counts.takenBack
 	}
-	if told < 1000 || progress < 100 {
-		t.Errorf("only %d events and %d answers for progress were told", told, progress)
+	if told < 1000 || progress < 100 || takenBack < 100 {
+		t.Errorf("only %d events and %d answers for progress were told, and %d taken back",
+			told, progress, takenBack)
 	}
 }

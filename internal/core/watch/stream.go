@@ -9,7 +9,7 @@ type stream struct {
 	watches map[kv.WatchID]*watch
 	// list has the same watches, in an order that is the same in every simulated run.
 	list []*watch
-	// starved is set from a refusal by Config.Reserve until Granted.
+	// starved is set from a refusal by Config.Reserve, or from TakeBack, until Granted.
 	ended, starved bool
 	// shares is set by ShareEvents.
 	shares bool

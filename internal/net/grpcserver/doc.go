@@ -26,7 +26,7 @@
 //     does not read, and by abandonedMax for handlers whose calls it has cancelled. At
 //     either of the last two limits the server stops reading the connection. A unary call
 //     fails if its message is not complete within messageTimeout, or if its client stops
-//     reading the response, and releases its Slot.
+//     reading the response while the server is busy, and releases its Slot.
 //  3. A client that breaks the protocol gets a GOAWAY with the reason before it is
 //     disconnected. GracefulStop announces itself before calls are refused.
 //  4. Stop returns when no goroutine of the server is left.
