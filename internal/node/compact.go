@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // The limits of the history that an automatic compaction may keep.
@@ -31,6 +32,22 @@ func checkAutoCompaction(a control.AutoCompaction) []error {
 			int64(kv.RevisionMax)))
 	}
 	return problems
+}
+
+// readPast is control.Config.ReadPast.
+func (r *resources) readPast(record func(kv.RecordName) kv.Record) control.Past {
+	now, trust := r.Time()
+	if !trust.MayExpire() {
+		return nil
+	}
+	line, err := timeline.Stored(record, now)
+	if err != nil {
+		r.log.Warn("automatic compaction can't read the times of revisions", "error", err)
+	}
+	return func(age time.Duration) kv.Revision {
+		moment, _ := line.At(now.Add(-age)) // it has revision 0 if the line begins later
+		return moment.Revision
+	}
 }
 
 // checkFloor refuses a read at a revision that this node knows to be compacted. A serializable

@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // TestCompact compacts a cluster of several shards, asked at a node that need not
@@ -57,6 +59,31 @@ func TestCompact(t *testing.T) {
 			t.Errorf("node %d tells no floor", i)
 		}
 	}
+}
+
+// A node that has just started compacts by the stored times of revisions.
+func TestAutoCompactionSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityOS})
+	c.awaitReady(0)
+	var line timeline.Line
+	for _, age := range []time.Duration{3 * time.Hour, 2 * time.Hour, time.Minute} {
+		at := time.Now().Add(-age).UnixMilli()
+		line = line.Add(timeline.Sample{Revision: c.put(0, "a", "v"), From: at, To: at})
+	}
+	c.await("the record", func() error {
+		_, err := c.nodes[0].ReplaceRecord(t.Context(), kv.RecordRecentTimes, 0, line.Encode())
+		return err
+	})
+	c.stop(0)
+	c.configs[0].AutoCompaction.Retention = time.Hour
+	c.start(0)
+	c.await("a compaction", func() error {
+		if s := c.nodes[0].system(); s == nil || s.Compacted != line[1].Revision {
+			return fmt.Errorf("the state is %+v", s)
+		}
+		return nil
+	})
 }
 
 // TestSpaceReturns overwrites and deletes until a directory is many times larger than

@@ -159,7 +159,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,
 		Log: n.raftlog, Map: n.shards.Map(), BeforeTenants: n.allowTenants,
 		Timing: timing, Bounds: bounds, ReadMode: n.cfg.ReadMode,
-		AutoCompaction: n.cfg.AutoCompaction, Comparing: comparing,
+		AutoCompaction: n.cfg.AutoCompaction, ReadPast: n.readPast, Comparing: comparing,
 		Restarted: n.membership.restarted, Logger: n.log, UsersUnknownAt: n.users.unknownAt,
 	}
 }

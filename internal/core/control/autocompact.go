@@ -25,7 +25,13 @@ const (
 	autoTries = 10
 	// revisionPeriod is the time between two compactions by Revisions.
 	revisionPeriod = 5 * time.Minute
+	// firstPause is the time from an election to the first compaction. It lets watches resume, and
+	// is so short that no series of restarts prevents all compactions.
+	firstPause = 3 * time.Second
 )
+
+// Past returns the last revision that was certainly written so long ago, or 0 if that is unknown.
+type Past func(age time.Duration) kv.Revision
 
 // autoCompactor decides when to compact. Every replica of the system shard has one, so
 // that a new leader has the samples; only the leader acts on it.
@@ -37,6 +43,9 @@ type autoCompactor struct {
 	// sampleAt is the time of the next sample, dueAt of the next compaction.
 	sampleAt, dueAt wire.Instant
 	begun           bool
+	// term is the last one in which the replica has led. knowsPast is set by recall.
+	term      uint64
+	knowsPast bool
 }
 
 type revisionSample struct {
@@ -67,8 +76,7 @@ func (a *autoCompactor) look(now wire.Instant, last kv.Revision) (rev kv.Revisio
 		return 0, false
 	}
 	if !a.begun {
-		a.begun = true
-		a.sampleAt, a.dueAt = now, now+wire.Instant(a.cfg.Retention)
+		a.begun, a.dueAt = true, now+wire.Instant(a.cfg.Retention)
 	}
 	if now < a.sampleAt {
 		return 0, false
@@ -79,6 +87,33 @@ func (a *autoCompactor) look(now wire.Instant, last kv.Revision) (rev kv.Revisio
 	}
 	a.sample(now, last)
 	return a.samples[0].rev, now >= a.dueAt
+}
+
+// lead is called while the replica leads in a term.
+func (a *autoCompactor) lead(now wire.Instant, term uint64) {
+	if term != a.term {
+		a.term, a.sampleAt = term, now+wire.Instant(min(firstPause, a.pause()))
+	}
+}
+
+// wantsPast reports whether recall should come before the next look.
+func (a *autoCompactor) wantsPast(now wire.Instant) bool {
+	return a.cfg.Retention != 0 && !a.knowsPast && now >= a.sampleAt
+}
+
+// recall adds samples for the time before the first, when this process did not run or had no
+// replica. It is called once: from then on no wall clock can shorten the history.
+func (a *autoCompactor) recall(now wire.Instant, past Past) {
+	var earlier []revisionSample
+	for age := a.cfg.Retention; age > 0; age -= a.pause() {
+		at := now - wire.Instant(age)
+		if len(a.samples) > 0 && at >= a.samples[0].at {
+			break
+		}
+		earlier = append(earlier, revisionSample{at, past(age)})
+	}
+	a.samples = append(earlier, a.samples...)
+	a.knowsPast, a.begun, a.dueAt = true, true, now
 }
 
 // sample adds a sample, and drops samples that are no longer needed.

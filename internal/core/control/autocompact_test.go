@@ -80,3 +80,23 @@ func TestAutoCompactionTriesAgain(t *testing.T) {
 		t.Errorf("%d samples are kept", n)
 	}
 }
+
+// A process that leads for a few seconds compacts what its predecessors have left.
+func TestAutoCompactionAfterRestart(t *testing.T) {
+	const start, last = wire.Instant(time.Second), 1000
+	past := func(age time.Duration) kv.Revision { return last - kv.Revision(age/time.Hour) }
+	for cfg, want := range map[AutoCompaction]kv.Revision{
+		{Retention: 168 * time.Hour}: last - 168, {Revisions: 10}: last - 10,
+	} {
+		a := autoCompactor{cfg: cfg}
+		a.look(start, 0) // as a follower
+		a.lead(start, 7)
+		now := start + wire.Instant(firstPause)
+		if a.wantsPast(now) {
+			a.recall(now, past)
+		}
+		if rev, ok := a.look(now, last); !ok || rev != want {
+			t.Errorf("%+v compacts at %v: %t", cfg, rev, ok)
+		}
+	}
+}

@@ -290,9 +290,22 @@ func (c *compaction) tick(now wire.Instant) {
 		return
 	}
 	c.auto.cfg = c.plane.cfg.AutoCompaction
+	if sys.Leading() {
+		c.auto.lead(now, sys.Term())
+		c.recallPast(now, sys)
+	}
 	rev, ok := c.auto.look(now, c.plane.cfg.Allocated())
 	if !ok || !sys.Leading() || rev <= sys.Compacted() || len(c.jobs) >= compactJobsMax {
 		return
 	}
 	c.jobs = append(c.jobs, &compactJob{rev: rev, since: now})
+}
+
+// recallPast gives the automatic compaction the stored times of revisions, if it lacks them.
+func (c *compaction) recallPast(now wire.Instant, sys *replica.Replica) {
+	if read := c.plane.cfg.ReadPast; read != nil && c.auto.wantsPast(now) {
+		if past := read(sys.Record); past != nil {
+			c.auto.recall(now, past)
+		}
+	}
 }

@@ -22,7 +22,10 @@ type Config struct {
 	// Window is how many revisions the log reserves ahead of the last assigned one.
 	Window         oracle.Window
 	AutoCompaction AutoCompaction
-	Log            *slog.Logger
+	// ReadPast, unless nil, dates revisions by the records of the tenant's system shard. It returns
+	// nil while the node does not know the time.
+	ReadPast func(record func(kv.RecordName) kv.Record) Past
+	Log      *slog.Logger
 	// Map returns the current shard map, as the tenant sees it.
 	Map func() *placement.Map
 	// Replica returns the worker's replica of a shard, nil if it has none.

@@ -25,6 +25,9 @@ type records struct {
 // recordWaitsMax is far more than operators change at a time.
 const recordWaitsMax = 64
 
+// Record returns a record as of the last applied entry. Its data must not be changed.
+func (r *Replica) Record(name kv.RecordName) kv.Record { return r.records.stored[name] }
+
 // load reads the records from the engine.
 func (s *records) load() error {
 	s.stored = map[kv.RecordName]kv.Record{}

@@ -59,6 +59,8 @@ type Config struct {
 	Comparing replica.Comparing
 	// AutoCompaction configures when the cluster compacts itself.
 	AutoCompaction control.AutoCompaction
+	// ReadPast is control.Config.ReadPast.
+	ReadPast func(record func(kv.RecordName) kv.Record) control.Past
 	// OracleWindow is how many revisions the oracle reserves ahead.
 	OracleWindow oracle.Window
 	Thresholds

@@ -140,7 +140,7 @@ func (w *Worker) connect(now wire.Instant) {
 func controlConfig(cs *calls, log *slog.Logger) control.Config {
 	return control.Config{
 		Tenant: cs.tenant, RequestTimeout: cs.cfg.Timing.RequestTimeout,
-		Timers: cs.cfg.Timing.Timers,
+		Timers: cs.cfg.Timing.Timers, ReadPast: cs.cfg.ReadPast,
 		Window: cs.cfg.OracleWindow, AutoCompaction: cs.cfg.AutoCompaction, Log: log,
 		Map: cs.shards, IsBusy: cs.replicas.isBusy, Output: cs.replicas.out, Shards: cs.rpc,
 		Txn: cs.runTxn, Lease: cs.requestLease, ActiveShardsMax: cs.cfg.TickedMax,

@@ -29,6 +29,8 @@ const (
 	// lookPause is how often a waiting Scrubber looks for a demand, which lasts for urgentFor.
 	lookPause = 250 * time.Millisecond
 	urgentFor = 5 * time.Second
+	// firstPauseMax keeps restarts from preventing all rounds of a long Interval.
+	firstPauseMax = 15 * time.Second
 )
 
 var (
@@ -41,7 +43,7 @@ var (
 type Scrubber struct {
 	FS    vfs.FS
 	Files func() ([]engine.File, error)
-	// Interval is the time between two rounds, and before the first.
+	// Interval is the time between two rounds.
 	Interval time.Duration
 	// Pause returns how long to wait after a read.
 	Pause func(bytes int, took time.Duration, urgent bool) time.Duration
@@ -87,10 +89,10 @@ func (s *Scrubber) isUrgent() bool {
 
 // Run makes rounds until ctx ends.
 func (s *Scrubber) Run(ctx context.Context) {
-	for last := time.Now(); clock.Sleep(ctx, lookPause); {
-		if time.Since(last) >= s.Interval || s.isUrgent() {
+	for due := time.Now().Add(min(s.Interval, firstPauseMax)); clock.Sleep(ctx, lookPause); {
+		if !time.Now().Before(due) || s.isUrgent() {
 			s.round(ctx)
-			last = time.Now()
+			due = time.Now().Add(s.Interval)
 		}
 	}
 }
