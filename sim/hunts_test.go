@@ -56,6 +56,7 @@ var hunts = map[string]hunt{
 	"forget-source-early":         {dir: scenesDir, test: "TestSecondMergeAwaitsItsOwnReports"},
 	"end-unlogged":                {dir: scenesDir, test: "TestRevocationIsLoggedFirst"},
 	"members-change-amid-merge":   {dir: replicaDir, test: "TestChangeBehindMerge"},
+	"closed-unconfirmed":          {dir: replicaDir, test: "TestHeartbeatsCloseWithoutLease"},
 	"idle-closes-too-much":        {dir: replicaDir, test: "TestLaggingFollowerIsNotIdle"},
 	"operator-ignores-open-merge": {dir: "internal/core/placement", test: "TestMayGo"},
 	"sweep-under-readers":         {dir: replicaDir, test: "TestLongReadsAndFloors"},

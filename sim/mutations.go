@@ -190,7 +190,11 @@ var mutations = []mutation{
 	},
 	{
 		"closed-without-lease", "internal/core/replica/closing.go",
-		"if c.canServe() && c.HoldsLease(now) {", "if c.canServe() && now > 0 {",
+		"case c.HoldsLease(now):", "case now > 0:",
+	},
+	{
+		"closed-unconfirmed", "internal/core/replica/closing.go",
+		"case c.confirmedAt() > c.closed.offeredAt:", "case now > c.closed.offeredAt:",
 	},
 	{
 		"promise-at-once", "internal/core/replica/closing.go",

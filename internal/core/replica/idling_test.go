@@ -208,3 +208,26 @@ func TestQuorumReadLeavesShardIdle(t *testing.T) {
 		t.Error("the leader stays idle although no quorum has answered")
 	}
 }
+
+// Without a lease, a leader closes a revision once a majority has answered a later heartbeat.
+// Answers to earlier ones prove nothing, however little time its own clock shows.
+func TestHeartbeatsCloseWithoutLease(t *testing.T) {
+	c := idleClusterIn(t, ReadQuorum)
+	defer c.close()
+	leader := c.node(1).replica
+	observe := func() kv.Revision {
+		c.now++
+		leader.Closing().ObserveAllocated(c.now, 1000)
+		c.now++
+		return leader.Closed()
+	}
+	c.heartbeat(2)
+	observe()
+	if observe() == 1000 {
+		t.Error("the leader has closed a revision that it learned after the last answer")
+	}
+	c.heartbeat(2)
+	if observe() != 1000 {
+		t.Error("the leader has not closed the revision after an answer")
+	}
+}
