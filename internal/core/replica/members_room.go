@@ -57,4 +57,7 @@ func (m *Members) noteLeaderState(heartbeat *wire.Raft, received uint64) {
 	a := &m.absence
 	a.floor = max(a.floor, heartbeat.Compacted)
 	a.isBehind = m.savesSpace() && (a.isBehind || heartbeat.ClosedIndex > received)
+	if a.isBehind { // or it would count as lagging for a while after it has room again
+		m.lateness = lateness{}
+	}
 }

@@ -37,8 +37,11 @@ func TestFullNodeServesAndCatchesUp(t *testing.T) {
 		st.Until("the alarm", 3*time.Second, func() bool {
 			return slices.Contains(full.Worker().SystemState().Alarms, alarm)
 		})
-		if st.Wait(20 * time.Second); full.hasStored(rev) {
-			st.Failf("%v has stored a put", full.ID)
+		for range 20 {
+			st.Wait(time.Second)
+			if full.hasStored(rev) || len(full.comparisons().Lagging) > 0 {
+				st.Failf("%v has stored a put, or counts as lagging", full.ID)
+			}
 		}
 		full.SetRoom(health.RoomAmple)
 		st.Until("the put on the node", 5*time.Second, func() bool { return full.hasStored(rev) })
