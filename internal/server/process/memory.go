@@ -6,7 +6,6 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
-	"strconv"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/node"
@@ -81,7 +80,7 @@ func besideCache(memoryBytes, cacheBytes int64) (int64, error) {
 }
 
 // memoryMax returns the available memory, by the limits of this process's control
-// groups and the size of the machine; 0 if unknown.
+// groups, its ulimit -d and the size of the machine; 0 if unknown.
 func memoryMax(root fs.FS) int64 {
 	least := int64(math.MaxInt64)
 	consider := func(bytes int64) {
@@ -90,6 +89,8 @@ func memoryMax(root fs.FS) int64 {
 		}
 	}
 	consider(machineMemory(root))
+	// ulimit -d also counts memory that is mapped and unused, so a server gets only half of it.
+	consider(procNumber(root, "proc/self/limits", "Max data size") / 2 / memoryPercent * 100)
 	// A container does not see the groups above its own. Version 1 tells it their lowest limit.
 	v1 := []string{"memory.limit_in_bytes", "memory.stat hierarchical_memory_limit"}
 	v2 := []string{"memory.max", "memory.high"}
@@ -103,13 +104,15 @@ func memoryMax(root fs.FS) int64 {
 }
 
 // machineMemory returns the memory of the machine, 0 if it is not known.
-func machineMemory(root fs.FS) int64 {
-	text, _ := fs.ReadFile(root, "proc/meminfo")
+func machineMemory(root fs.FS) int64 { return procNumber(root, "proc/meminfo", "MemTotal:") << 10 }
+
+// procNumber returns the number that follows a label at the start of a line, 0 if there is none.
+func procNumber(root fs.FS, file, label string) (number int64) {
+	text, _ := fs.ReadFile(root, file)
 	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) == 3 && fields[0] == "MemTotal:" {
-			kib, _ := strconv.ParseInt(fields[1], 10, 64)
-			return kib << 10
+		if rest, ok := strings.CutPrefix(line, label); ok {
+			_, _ = fmt.Sscan(rest, &number) // "unlimited" is no number
 		}
 	}
-	return 0
+	return number
 }

@@ -113,3 +113,13 @@ func TestMemoryMax(t *testing.T) {
 		}
 	}
 }
+
+func TestMemoryUnderUlimit(t *testing.T) {
+	for soft, want := range map[string]int64{"3000": 1500, "unlimited": 0} {
+		limits := "Max file size  9  9  bytes\nMax data size  " + soft + "  unlimited  bytes\n"
+		root := fstest.MapFS{"proc/self/limits": {Data: []byte(limits)}}
+		if got := memoryMax(root) / 100 * memoryPercent; got != want {
+			t.Errorf("with a limit of %s a server gets %d bytes", soft, got)
+		}
+	}
+}
