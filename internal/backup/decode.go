@@ -134,6 +134,9 @@ func decodeEnd(d *decoder) (keys, leases int64) {
 func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	le := binary.LittleEndian
 	format = le.Uint32(buf[8:])
+	if format == versionNamed && string(buf[:8]) == magic {
+		format, h.History = le.Uint32(buf[12:]), kv.HistoryID(le.Uint64(buf[52:]))
+	}
 	switch {
 	case string(buf[:8]) != magic && string(buf[:8]) != historyMagic:
 		return h, 0, "this is not a backup"

@@ -26,8 +26,7 @@
 //  3. Every record has one encoding: only the shortest form of a number is accepted.
 //  4. A file with changed, missing or additional bytes is refused, with the offset
 //     where the reader noticed it.
-//  5. Without users and roles a backup has format 1, which every version reads. With tenants it
-//     has format 4, which releases without tenants refuse.
+//  5. A file has the lowest format that holds its contents, and earlier releases refuse it.
 //  6. Its size modulo 512 is 32, and its last 32 bytes are the SHA-256 of the bytes
 //     before them: etcdctl expects this of a snapshot.
 //  7. A replayed tenant has the keys of one of its revisions, or is omitted. Coverage names each
@@ -46,6 +45,8 @@ import (
 type Header struct {
 	// Cluster is the cluster of the backup.
 	Cluster kv.ClusterID
+	// History is that of the keys. It is 0 in histories and journals, and before release 0.5.0.
+	History kv.HistoryID
 	// Revision is the revision of the keys.
 	Revision kv.Revision
 	// Time is when it was begun, to the millisecond.

@@ -15,7 +15,8 @@ import (
 // roles, versionUsers begins with them. versionTimes is for histories: the times of their
 // revisions follow the users and roles, if there are any. versionTenants is versionUsers with
 // the sections of tenants. versionOwner is versionPlain after the settings of its one tenant.
-// versionJournal is for journals: changes of the catalog, and then spans.
+// versionJournal is for journals: changes of the catalog, and then spans. versionNamed is a backup
+// in one of these formats whose header names its kv.History.
 const (
 	versionPlain   = 1
 	versionUsers   = 2
@@ -23,6 +24,7 @@ const (
 	versionTenants = 4
 	versionOwner   = 5
 	versionJournal = 6
+	versionNamed   = 7
 )
 
 // magic begins a backup, and historyMagic a history.
@@ -100,11 +102,11 @@ const sealBytes = sha256.Size
 
 // appendHeader appends the first headerBytes of a file:
 //
-//	0   8  magic          32  8  time, Unix milliseconds
-//	8   4  version        40  8  After, 0 in a backup
-//	12  4  zero           48  4  NextKeysCRC, 0 in a backup
-//	16  8  cluster        52  8  zero
-//	24  8  revision       60  4  CRC-32C of all before
+//	0   8  magic                            32  8  time, Unix milliseconds
+//	8   4  version, or versionNamed         40  8  After, 0 in a backup
+//	12  4  zero, or then the version        48  4  NextKeysCRC, 0 in a backup
+//	16  8  cluster                          52  8  zero, or then the history
+//	24  8  revision                         60  4  CRC-32C of all before
 func appendHeader(buf []byte, h Header, version uint32) []byte {
 	start := len(buf)
 	if h.After == 0 {
@@ -112,14 +114,17 @@ func appendHeader(buf []byte, h Header, version uint32) []byte {
 	} else {
 		buf = append(buf, historyMagic...)
 	}
-	buf = binary.LittleEndian.AppendUint32(buf, version)
-	buf = binary.LittleEndian.AppendUint32(buf, 0)
+	versions := uint64(version)
+	if h.History != 0 {
+		versions = versions<<32 | versionNamed
+	}
+	buf = binary.LittleEndian.AppendUint64(buf, versions)
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Cluster))
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Revision))
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Time.UnixMilli()))
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.After))
 	buf = binary.LittleEndian.AppendUint32(buf, h.NextKeysCRC)
-	buf = append(buf, make([]byte, headerBytes-4-(len(buf)-start))...)
+	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.History))
 	return binary.LittleEndian.AppendUint32(buf, crc32.Checksum(buf[start:], castagnoli))
 }
 

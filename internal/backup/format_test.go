@@ -65,7 +65,7 @@ func TestWhatChecksumsDoNotFind(t *testing.T) {
 		want   string
 	}{
 		{"magic", func(f []byte) { f[0]++ }, "offset 0: this is not a backup"},
-		{"newer", func(f []byte) { f[8] = 7 }, "format 7, this version understands up to 6"},
+		{"newer", func(f []byte) { f[8] = 8 }, "format 8, this version understands up to 7"},
 		{"no users", func(f []byte) { f[8]++ }, "offset 64: a block stands where it does not"},
 		{"users", func(f []byte) { f[68] = 4 }, "offset 64: a block stands where it does not"},
 		{"older", func(f []byte) { f[8]-- }, "offset 0: unknown format"},

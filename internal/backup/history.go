@@ -30,7 +30,7 @@ func WriteHistory(
 	}
 	j := &job{store: store, opts: opts, leased: map[kv.LeaseID]bool{}}
 	j.summary.Header = next.Header
-	j.summary.After, j.summary.NextKeysCRC = after, next.KeysCRC
+	j.summary.History, j.summary.After, j.summary.NextKeysCRC = 0, after, next.KeysCRC
 	users, err := j.users(ctx)
 	if err != nil {
 		return Summary{}, err

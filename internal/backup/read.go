@@ -126,7 +126,7 @@ func (r *reader) header() error {
 		return err
 	}
 	h, format, problem := decodeHeader(buf[:])
-	newest := uint32(versionJournal)
+	newest := uint32(versionNamed)
 	if r.isHistory {
 		newest = versionTimes
 	}

@@ -170,7 +170,8 @@ type Replayed struct {
 // of the second. After an error, the data in w is not a valid backup.
 func (p *Replay) Write(w io.Writer) (r Replayed, err error) {
 	m := merger{sum: &r.Summary}
-	r.Header = Header{Cluster: p.base.Cluster, Revision: p.target.Revision, Time: p.base.Time}
+	r.Header = p.base
+	r.Revision = p.target.Revision
 	if p.hasJournal {
 		r.Time = milliTime(p.target.Time.UnixMilli())
 	}

@@ -101,7 +101,7 @@ type TenantTotals struct {
 	Keys   int64 `json:"keys"`
 	Leases int64 `json:"leases"`
 	// Omitted tenants are listed with the users, but have no section: they were deleted or lost,
-	// could not be read, or had yet to copy the cluster that they follow.
+	// could not be read, had moved out, or had yet to copy the cluster that they follow.
 	Omitted int `json:"omitted,omitempty"`
 }
 

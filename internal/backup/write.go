@@ -37,6 +37,8 @@ type Options struct {
 	// Omit, if set, gets the tenants that are omitted for a fault of their own. Otherwise these
 	// make the backup fail, unless they are lost.
 	Omit func(tenant string, cause error)
+	// Anonymous leaves out the history's ID, which release 0.4.0 can't read.
+	Anonymous bool
 	// Hold lets the reads outlast a compaction: see kv.RangeRequest.
 	Hold bool
 	// PageBytes is the approximate size of a page, 0 for 4 MiB.
@@ -78,6 +80,9 @@ func Write(ctx context.Context, store kv.Store, w io.Writer, opts Options) (Summ
 	}
 	job := &job{store: store, opts: opts, leased: map[kv.LeaseID]bool{}}
 	job.summary.Cluster, job.summary.Revision = status.Cluster, opts.Revision
+	if !opts.Anonymous {
+		job.summary.History = status.History.ID
+	}
 	job.summary.Time = opts.Time.UTC().Truncate(time.Millisecond)
 	if err := job.run(ctx, w); err != nil {
 		return Summary{}, err

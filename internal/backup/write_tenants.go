@@ -126,7 +126,7 @@ func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
 		return err
 	}
 	before, err := ModeOf(ctx, store)
-	if err != nil || before.Mode == wire.ModeCopying {
+	if err != nil || !hasCurrentKeys(before.Mode) {
 		return err
 	}
 	part := &job{
@@ -149,6 +149,12 @@ func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
 	}
 	j.summary.Tenants.add(j.out.in.keys, j.out.in.leases)
 	return nil
+}
+
+// hasCurrentKeys reports whether a tenant belongs in a backup. A fenced one has moved to another
+// cluster, and would be restored as a second primary.
+func hasCurrentKeys(mode wire.Mode) bool {
+	return mode != wire.ModeCopying && mode != wire.ModeFenced
 }
 
 // unlessCopied returns the result of a read, unless a follower has changed its mode meanwhile.

@@ -33,9 +33,12 @@ func (s *setting) note(r *record) {
 // isApplied reports whether the node is past its start.
 func (s *setting) isApplied() bool { return s.ignored.Load() || s.obeyedAt.Load() > 0 }
 
-// isNew reports whether the cluster may have to follow, and has not begun at an epoch. It serves no
-// client then.
+// isNew reports whether the cluster has yet to raise its revisions, or may have to follow and has
+// not begun at an epoch. It serves no client then.
 func (s *Store) isNew(mode wire.Mode, epoch uint64) bool {
+	if s.isRaising() {
+		return true
+	}
 	if c := s.cfg.Cluster; c != nil && len(c.cfg.Endpoints) > 0 {
 		return s.awaitsCluster(mode)
 	}

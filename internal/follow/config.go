@@ -34,6 +34,10 @@ type Config struct {
 	// IsJustRestored, if set, reports whether the node runs for the first time, and it or another
 	// such node has started from a backup.
 	IsJustRestored func(ctx context.Context) bool
+	// Time returns the time, and whether most nodes agree on it. It does not block.
+	Time func() (now time.Time, agreed bool)
+	// ReadOnly refuses all changes of keys, and compactions.
+	ReadOnly bool
 	// Host has the tenants of a cluster, and Cluster is the Store of a tenant's cluster. With nil
 	// each follows and is fenced by itself.
 	Host    Host
@@ -67,6 +71,8 @@ type Layout struct {
 	HasSplit, HasTenants bool
 	// RestoredAt is the revision of the backup from which the node has started, or 0.
 	RestoredAt kv.Revision
+	// Founding is 0 until the node knows it.
+	Founding kv.FoundingID
 }
 
 // Node is the local node. All of its methods time out by themselves.

@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,47 +9,10 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
-	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const snapshotName = "the source's snapshot"
-
-// startOver copies the source again.
-func (s *session) startOver(ctx context.Context, cause error) error {
-	if !errors.Is(cause, errDiverged) {
-		cause = fmt.Errorf("the source has compacted past revision %d", int64(s.position))
-	}
-	r, why := s.link.record, cause.Error()
-	if r.state() == kv.Promoting {
-		_, err := s.write(ctx, r.calledOff(why))
-		return cmp.Or(err, errSuperseded)
-	}
-	head, err := s.link.Head(ctx, 0)
-	switch {
-	case err != nil:
-		return err
-	case head.Revision == kv.FirstRevision && !s.link.hasHadTenants(ctx):
-		return fmt.Errorf("the source is empty, as if it had lost its data, so this %s keeps its "+
-			"own; restore the source, or run %s --force", s.noun(), s.promoteCommand())
-	}
-	if err := s.checkLastSize(ctx); err != nil {
-		return err
-	}
-	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why, event.Promotion)
-	return s.copy(ctx, head, cause)
-}
-
-// hasHadTenants reports whether the source's cluster has had tenants. Then it has not come up
-// empty, even if the one that is followed was never written.
-func (l link) hasHadTenants(ctx context.Context) bool {
-	host, ok := l.Source.(HostSource)
-	if !ok || l.store.cfg.Host == nil {
-		return l.record.Tied
-	}
-	c, err := host.Catalog(ctx, Poll{})
-	return err == nil && c.Contents != nil && c.LastID > 0
-}
 
 // copy replaces everything here by a snapshot of the source. cause is nil unless there are keys to
 // keep. It opens the watch first, so that the source may compact meanwhile.
@@ -88,6 +50,12 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	}
 	if snap.Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
+	}
+	if cause != nil && !errors.Is(cause, errDiverged) && !s.knowsHistory() && snap.looksBumped() {
+		cause = diverged("%v, and no write since is left", cause)
+		if !s.link.record.mayGiveUpKeys(head) {
+			return s.keepKeys(ctx, cause)
+		}
 	}
 	if cause == nil {
 		err = s.replace(ctx, s.claim(wire.ModeCopying, head), wire.ModeFollowing, snap.parts)
@@ -160,19 +128,15 @@ func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snaps
 }
 
 // switchTo replaces the keys by a snapshot. They stay until the shard has all of that, and a file
-// has them: nothing proves that the snapshot continues their history.
+// has them.
 func (s *session) switchTo(ctx context.Context, snap *snapshot, head Head, cause error) error {
 	count, err := s.stageSnapshot(ctx, snap)
 	if err != nil {
 		return fmt.Errorf("%s; store the new copy: %w", cause.Error(), err)
 	}
-	why, keep := cause.Error(), KeepAlways
-	switch {
-	case errors.Is(cause, errDiverged):
-	case snap.looksBumped() || head.Cluster != s.link.record.Cluster:
-		why += ", and may have been restored"
-	default:
-		keep = KeepRecent
+	why, keep := cause.Error(), KeepRecent
+	if errors.Is(cause, errDiverged) {
+		keep = KeepAlways
 	}
 	name, err := s.cfg.Save(ctx, keep)
 	if err != nil {

@@ -21,13 +21,15 @@ type descent struct {
 	PromotedAt time.Time `json:"promoted_at,omitzero"`
 }
 
-// learnDescent finds the descent that the session will claim. A tied tenant needs none.
+// learnDescent finds the descent and the history that the session will claim. A tied tenant needs
+// neither.
 func (s *session) learnDescent(ctx context.Context, head Head) error {
 	r := s.link.record
 	if r.Tied {
 		return nil
 	}
 	theirs, err := askLineage(ctx, s.link.Range)
+	s.history = theirs.History
 	s.descent = descent{Term: max(r.Term, theirs.Term+1), From: map[kv.ClusterID]uint64{}}
 	maps.Copy(s.descent.From, theirs.From)
 	s.descent.From[head.Cluster] = theirs.Term

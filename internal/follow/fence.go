@@ -165,6 +165,7 @@ func (r *record) draining(f fenceID) record {
 		Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
 		Lifted: r.Lifted, Stays: union(r.Stays, r.Source), IDs: r.IDs,
 		descent: r.descent, Rival: r.Rival, ServedWith: r.ServedWith,
+		History: r.History, Recoveries: r.Recoveries,
 	}
 }
 
@@ -184,7 +185,7 @@ func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	_, _, err = s.set(ctx, record{
 		Epoch: r.Epoch, Generation: r.Generation, Lifted: r.liftedWithFence(),
 		Stays: union(r.Stays, s.situation(r).settings()), IDs: s.ownIDs(r),
-		descent: r.descent, Rival: r.Rival,
+		descent: r.descent, Rival: r.Rival, History: r.History, Recoveries: r.Recoveries,
 	})
 	if err == nil {
 		_ = s.alignTenants(ctx) // else each does it by itself

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -17,6 +20,33 @@ import (
 //	a connection is used       the revision and the first key   Sample.Conflict
 //	a session replays          the keys and the last change     compareKeys, checkResponse
 //	users or tenants change    the revision and the contact     link.continuity
+//
+// The first two begin with the identity of the history. The rest is for an etcd, which has none,
+// and for a source whose disks were rolled back.
+
+// ownHistory returns the identity of a cluster's keys. That of a tenant is zero. It does not block.
+func (s *Store) ownHistory(r *record) kv.History {
+	m, founding := s.shardMap(), s.layout().Founding
+	if founding == 0 {
+		return kv.History{}
+	}
+	h, since := r.History, r.Recoveries
+	if h.ID == 0 {
+		h, since = cmp.Or(m.System.Restored, new(placement.Restored)).History, 0
+		h.ID = kv.HistoryID(founding)
+	}
+	// A recovery runs offline, and its survivors need not agree on more than the map.
+	if count := recovery.Count(m); count != since {
+		id := fnv.New64a()
+		fmt.Fprint(id, h.ID, s.Standing().Cluster, count)
+		return kv.History{ID: kv.HistoryID(id.Sum64()), Parent: h.ID}
+	}
+	return h
+}
+
+func (s *Store) setHistory(next *record, h kv.History) {
+	next.History, next.Recoveries = h, recovery.Count(s.shardMap())
+}
 
 // errDiverged means that the source has another history than this cluster.
 var errDiverged = errors.New("the source was restored or replaced")
@@ -25,9 +55,13 @@ func diverged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errDiverged, fmt.Sprintf(format, args...))
 }
 
-// Sample is a revision that the source has reached, and its first key at that revision, without
-// the value. Either may be missing.
-type Sample kv.RangeResponse
+// Sample is the source's history, a revision that it has reached, and its first key at that
+// revision, without the value. Each may be missing.
+type Sample struct {
+	History  kv.History
+	Revision kv.Revision
+	KVs      []kv.KeyValue
+}
 
 // Conflict says why an endpoint at the revision head has another history, or returns "".
 func (own *Sample) Conflict(
@@ -35,6 +69,15 @@ func (own *Sample) Conflict(
 ) (string, error) {
 	if head < own.Revision {
 		return fmt.Sprintf("is at revision %d, behind the follower", int64(head)), nil
+	}
+	if own.History.ID != 0 {
+		theirs, err := parseLineage(read(kv.RangeRequest{Range: lineageKey}))
+		if err != nil {
+			return "", err
+		}
+		if own.History.Differs(theirs.History) {
+			return "has the source's cluster ID, but another history", nil
+		}
 	}
 	if len(own.KVs) == 0 {
 		return "", nil

@@ -67,12 +67,13 @@ func (g recorded) Sample(ctx context.Context) (Sample, error) {
 	}
 	own, err := s.Node.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
 	if err != nil {
-		return Sample(own), err
-	}
-	if r, err := s.read(ctx); err != nil || !r.forwards() { // the revision may be its own
 		return Sample{}, err
 	}
-	return Sample(own), nil
+	r, err := s.read(ctx)
+	if err != nil || !r.forwards() { // the revision may be its own
+		return Sample{}, err
+	}
+	return Sample{r.History, own.Revision, own.KVs}, nil
 }
 
 func (g recorded) Report(strays []string) {

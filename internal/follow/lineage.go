@@ -14,10 +14,14 @@ import (
 type lineage struct {
 	descent
 	State kv.FollowState `json:"state"`
+	// History is zero for a tenant, and for a Miruvor before 0.5.0.
+	History kv.History `json:"history,omitzero"`
 	// Source is the cluster that it follows, or from which it was promoted with Fence.
 	Source kv.ClusterID `json:"source,omitempty"`
 	Fence  fenceID      `json:"fence,omitempty"`
 	Forced bool         `json:"forced,omitempty"`
+	// Forsook is the history that the last forced promotion has left.
+	Forsook kv.HistoryID `json:"forsook,omitempty"`
 	// SourceGone means that the operator has said that Source will not return.
 	SourceGone bool `json:"source_gone,omitempty"`
 	// Cluster is its own ID, and one of IDs. For these and the next two, see record.
@@ -44,7 +48,8 @@ func (s *Store) lineage(r *record) lineage {
 		descent: r.descent, State: r.state(), Source: r.Cluster, Fence: r.Fence,
 		Forced: r.Loss != nil || r.Forced, Cluster: s.Standing().Cluster, IDs: s.ownIDs(r),
 		InDoubt: r.InDoubt, RestoredAt: s.layout().RestoredAt, Moves: s.moves(r),
-		SourceGone: r.Left == kv.SourceGone, Confirmed: r.Confirmed,
+		SourceGone: r.Left == kv.SourceGone, Confirmed: r.Confirmed, History: s.ownHistory(r),
+		Forsook: r.History.Parent,
 	}
 }
 
@@ -62,8 +67,12 @@ func (s *Store) tellLineage(ctx context.Context) (kv.RangeResponse, error) {
 // askLineage asks by Source.Range or Source.Peek.
 func askLineage(
 	ctx context.Context, read func(context.Context, kv.RangeRequest) (kv.RangeResponse, error),
-) (l lineage, _ error) {
-	resp, err := read(ctx, kv.RangeRequest{Range: lineageKey})
+) (lineage, error) {
+	return parseLineage(read(ctx, kv.RangeRequest{Range: lineageKey}))
+}
+
+// parseLineage takes the result of a read of lineageKey.
+func parseLineage(resp kv.RangeResponse, err error) (l lineage, _ error) {
 	if err != nil || len(resp.KVs) == 0 || resp.KVs[0].ModRevision != 0 { // a client has put that
 		return l, err
 	}

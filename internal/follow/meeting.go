@@ -18,8 +18,6 @@ type meeting struct {
 	isFenced bool
 	// isAsked means that the endpoints are new: this cluster has not served with them.
 	isAsked bool
-	// sharesKeys is looked for only then, and if the other one was promoted by force.
-	sharesKeys bool
 	// serves means that this node is past its start.
 	serves         bool
 	isJustRestored bool
@@ -73,7 +71,15 @@ func (m *meeting) isSucceeded() bool {
 		!m.isAsked && (m.hasGoneBack() || m.other.SourceGone) {
 		return false
 	}
-	return m.other.comesAfter(&m.own) || m.sharesKeys && !m.own.comesAfter(&m.other)
+	return m.other.comesAfter(&m.own) || m.isRecoveredSource() && !m.own.comesAfter(&m.other)
+}
+
+// isRecoveredSource reports whether this cluster was recovered from the history that the other one
+// has left by force. A restored cluster never counts: it may be a drill with settings left in.
+func (m *meeting) isRecoveredSource() bool {
+	own := m.own.History
+	return m.isAsked && m.other.Forced && own.Parent != 0 && own.LeftAt == 0 &&
+		own.Parent == m.other.Forsook
 }
 
 func (m *meeting) hasGoneBack() bool {

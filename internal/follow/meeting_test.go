@@ -32,6 +32,9 @@ func TestMeeting(t *testing.T) {
 	lifted := &record{Lifted: []fenceID{b}}
 	drill, old := second, primary(a, 0, terms{b: 0})
 	drill.SourceGone = true
+	forced, recovered, reader := second, primary(d, 0, nil), primary(d, 0, nil)
+	forced.Forced, forced.Forsook = true, 7
+	recovered.History, reader.History = kv.History{Parent: 7}, kv.History{Parent: 7, LeftAt: 9}
 	liftedByOld := &record{Epoch: 3}
 	new(Store).inferMissing(liftedByOld)
 	for want, meetings := range map[decision]map[string]meeting{
@@ -43,7 +46,7 @@ func TestMeeting(t *testing.T) {
 			"asked after a drill": {own: first, other: drill, isAsked: true},
 			"successor of 0.3.0":  {own: old, other: primary(b, 1, terms{a: 0, b: 0})},
 			"lifted long ago":     {own: first, other: second, record: liftedByOld},
-			"shared keys":         {own: restored, other: second, isAsked: true, sharesKeys: true},
+			"recovered":           {own: recovered, other: forced, isAsked: true},
 		},
 		decideFence: {
 			"restored":            {own: second, other: restored},
@@ -78,7 +81,8 @@ func TestMeeting(t *testing.T) {
 			"denied": {failure: ErrDenied, isAsked: true, isJustRestored: true},
 		},
 		decideRefuse: {
-			"predecessor": {own: back, other: second, isAsked: true, sharesKeys: true},
+			"predecessor": {own: back, other: second, isAsked: true},
+			"restored":    {own: reader, other: forced, isAsked: true},
 		},
 	} {
 		for name, m := range meetings {

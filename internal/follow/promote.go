@@ -24,6 +24,9 @@ type Request struct {
 	Force bool `json:"force,omitempty"`
 	// Cancel calls off a promotion that has not finished.
 	Cancel bool `json:"cancel,omitempty"`
+	// StartOver promotes nothing. It lets a follower give up its keys for a source that has another
+	// history.
+	StartOver bool `json:"start_over,omitempty"`
 	// Fence fences the old source of a primary again. SourceGone stops looking at it.
 	Fence      bool `json:"fence,omitempty"`
 	SourceGone bool `json:"source_gone,omitempty"`
@@ -94,6 +97,8 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 	}
 	switch {
 	case err != nil:
+	case req.StartOver:
+		return Result{State: r.state(), Source: r.Source}, s.askToStartOver(ctx, r)
 	case r.Mode == wire.ModePrimary:
 		r, result.SourceFence, err = s.settleSource(ctx, r, req)
 		result.Earlier = s.earlier()
@@ -176,6 +181,8 @@ func (s *Store) checkRequest(r *record, req Request) error {
 	switch {
 	case r.Tied:
 		return errTied
+	case req.StartOver && (req.Cancel || req.Force || req.DryRun || req.Fence || req.SourceGone):
+		return kv.Invalid("start-over goes with no other option")
 	case req.Cancel && (req.Force || req.DryRun):
 		return kv.Invalid("cancel goes with neither force nor a dry run")
 	case (req.Fence || req.SourceGone) &&
@@ -202,7 +209,7 @@ func (s *Store) checkRequest(r *record, req Request) error {
 			s.either("started", "created"))
 	case req.Cancel && !r.forwards():
 		return kv.Invalid("the %s is promoted already, and may have taken writes", s.noun())
-	case r.Full && r.state() == kv.Following && !req.Cancel && !req.Force:
+	case r.Full && r.state() == kv.Following && !req.Cancel && !req.Force && !req.StartOver:
 		return errOverQuota
 	}
 	return nil
@@ -312,7 +319,7 @@ func (s *Store) promoted(r *record, source kv.SourceFence) record {
 	next := *r
 	next.Mode, next.StartedOver, next.Left = wire.ModePrimary, "", source
 	next.Stays, next.IDs = s.situation(r).settings(), s.ownIDs(r)
-	next.PromotedAt = s.cfg.Runtime.Now()
+	next.PromotedAt, next.Differs, next.StartOver = s.cfg.Runtime.Now(), false, false
 	return next
 }
 
@@ -384,8 +391,14 @@ func (d *driver) force(ctx context.Context, r *record) error {
 	if err = s.flush(ctx); err == nil {
 		err = s.compact(ctx, s.position)
 	}
-	if next = d.promoted(r, kv.SourceUnknown); r.Moves {
+	next = d.promoted(r, kv.SourceUnknown)
+	if r.Moves {
 		next = d.fencedForMove(r)
+	}
+	if d.tenant == nil {
+		child := d.ownHistory(r).Child(r.Last, cmp.Or(r.Loss, &Loss{}).CurrentAt)
+		child.ID = kv.HistoryID(d.cfg.Runtime.Random())
+		d.setHistory(&next, child)
 	}
 	if err == nil {
 		_, _, err = d.set(ctx, next)

@@ -24,6 +24,10 @@ type record struct {
 	Source  []string     `json:"source,omitempty"`
 	Cluster kv.ClusterID `json:"cluster,omitempty"`
 	descent
+	// History is that of the keys: the source's, or after a forced promotion a child of it. It is
+	// zero if the source has told none. Recoveries is recovery.Count as of when it was set.
+	History    kv.History `json:"history,omitzero"`
+	Recoveries uint64     `json:"recoveries,omitempty"`
 	// FollowsAs is the cluster's own ID in the last session. A recovery gives it another one.
 	FollowsAs kv.ClusterID `json:"follows_as,omitempty"`
 	// Access is set while a tenant has to call its source. Named is the epoch that has set it.
@@ -44,8 +48,10 @@ type record struct {
 	StartedOver string `json:"started_over,omitempty"`
 	// Staged is the number of parts of the snapshot that is being replayed, if the shard has them.
 	Staged int `json:"staged,omitempty"`
-	// Differs means that a comparison has failed, and no session has repeated it yet.
-	Differs bool `json:"differs,omitempty"`
+	// Differs means that the source was found with other keys or another history, and not with the
+	// same since. StartOver means that the operator has then asked for a new copy.
+	Differs   bool `json:"differs,omitempty"`
+	StartOver bool `json:"start_over,omitempty"`
 	// Overtaken means that another follower has fenced the source, whose keys may then be stale.
 	Overtaken bool `json:"overtaken,omitempty"`
 

@@ -21,6 +21,10 @@ const (
 
 // errCopying is not held: the caller's rights were checked before the source's users arrived.
 func (s *Store) errCopying() error {
+	if s.isRaising() {
+		return kv.Because(kv.ErrNotReady, "the restored cluster is raising its revisions; see "+
+			"miruvor status")
+	}
 	if own, _ := s.Facts(); own.Problems[taskBegin] != "" {
 		return kv.Because(kv.ErrNotReady, "%v", errUnanswered)
 	}
@@ -128,6 +132,8 @@ func (s *Store) linkFor(ctx context.Context, r *record) (link, error) {
 		return l, kv.ErrFenced
 	case err != nil:
 		return l, err
+	case r.Differs:
+		return l, kv.Because(kv.ErrNotReady, "%v; see %s", errDiverged, s.statusCommand())
 	case r.Tied && r.Cluster == 0:
 		return l, kv.Because(kv.ErrNoLeader, "the tenant has not been compared with its source yet")
 	case s.Standing().Leader == 0:

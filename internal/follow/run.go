@@ -99,7 +99,7 @@ func (s *Store) drive(ctx context.Context) {
 			s.report(taskReplay, err)
 		}
 		pause = pollPause
-		if r != nil && r.Mode.Replays() {
+		if r != nil && r.Mode.Replays() || s.isRaising() {
 			pause = stepPause
 		}
 	}
@@ -107,6 +107,8 @@ func (s *Store) drive(ctx context.Context) {
 
 func (d *driver) step(ctx context.Context, r *record) (err error) {
 	switch {
+	case d.tenant == nil && d.isRaising():
+		err = d.raiseRevisions(ctx)
 	case d.isBehindCluster(r):
 		_, err = d.align(ctx)
 	case r.Mode == wire.ModePrimary && r.Epoch > d.pushed:

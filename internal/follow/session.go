@@ -16,6 +16,8 @@ type session struct {
 	*driver
 	link    link
 	descent descent
+	// history is the one that the source has told.
+	history kv.History
 	// ownsSource means that the session closes the client of its link.
 	ownsSource bool
 	// position is the last revision that is replayed, and floor the last compaction.
@@ -131,7 +133,11 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 	if next.Mode == wire.ModeFenced {
 		next.Fence, next.ServedWith = 0, nil
 	}
-	next.Mode, next.Session, next.Differs = mode, s.cfg.Runtime.Random(), false
+	next.Mode, next.Session = mode, s.cfg.Runtime.Random()
+	next.Differs, next.StartOver = false, false
+	if s.history.ID != 0 || mode == wire.ModeCopying { // a node of 0.4.0 tells none
+		s.setHistory(&next, s.history)
+	}
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster
 	next.descent, next.FollowsAs, next.Rival = s.descent, s.Standing().Cluster, 0
 	return next
@@ -142,6 +148,9 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 func (s *session) resume(ctx context.Context, head Head) (err error) {
 	if s.position, err = s.push(ctx, s.link.record); err != nil {
 		return err
+	}
+	if own := s.link.record.History; own.Differs(s.history) {
+		return diverged("it has the history %v, and this %s has %v", s.history.ID, s.noun(), own.ID)
 	}
 	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
 	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {

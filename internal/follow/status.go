@@ -218,14 +218,28 @@ func (s *Store) Report() Report {
 
 // CompleteStatus adds the state of following to the node's status. It does not block.
 func (s *Store) CompleteStatus(st *kv.Status) {
+	mode, epoch := s.Mode()
 	st.Follow, st.Standbys = s.status(s.known.Load()), s.standbys.list(s.cfg.Runtime.Now())
 	st.Revision = max(st.Revision, s.forwarded.last.Get()) // a client has seen that here
-	if mode, epoch := s.Mode(); !st.Ready || mode != wire.ModeCopying && !s.isNew(mode, epoch) {
+	cluster := cmp.Or(s.cfg.Cluster, s)
+	known := cluster.known.Load()
+	isUnread := s.tenant == nil && known == nil && epoch > 0
+	if !isUnread {
+		st.History = cluster.ownHistory(cmp.Or(known, &record{}))
+	}
+	if !st.Ready || mode != wire.ModeCopying && !s.isNew(mode, epoch) && !isUnread {
 		return
 	}
 	st.Ready, st.Waiting = false, "the copy of the source"
 	own, _ := s.Facts()
 	switch f := st.Follow; {
+	case s.isRaising():
+		st.Waiting = "its revisions to be raised after the restore"
+		if problem := own.Problems[taskReplay]; problem != "" {
+			st.Waiting += ": " + problem
+		}
+	case isUnread:
+		st.Waiting = "the state of following"
 	case own.Problems[taskBegin] != "":
 		st.Waiting = "an answer of the source: " + own.Problems[taskBegin]
 	case f == nil:

@@ -118,8 +118,14 @@ func (s *Store) rangeLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 	return resp, err
 }
 
+var errReadOnly = kv.Invalid("this node was restored with --read-only; to take writes, restore " +
+	"the backup without that flag")
+
 // Txn implements kv.Store.
 func (s *Store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	if s.cfg.ReadOnly && !mvcc.ReadOnly(&req) {
+		return kv.TxnResponse{}, errReadOnly
+	}
 	return route(ctx, s, func(r *record) (kv.TxnResponse, error) {
 		if r.Mode == wire.ModeFenced {
 			return kv.TxnResponse{}, kv.ErrFenced
@@ -173,6 +179,9 @@ func comparesTombstone(op kv.Op) bool {
 
 // Compact implements kv.Store. A follower first replays what the source is to forget.
 func (s *Store) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	if s.cfg.ReadOnly {
+		return 0, errReadOnly
+	}
 	return route(ctx, s, func(*record) (kv.Revision, error) {
 		return s.Node.Compact(ctx, rev)
 	}, func(l link) (current kv.Revision, err error) {

@@ -47,37 +47,7 @@ func (s *Store) askOther(ctx context.Context, m *meeting, to Address) error {
 	}
 	alarms, err := source.Alarms(ctx)
 	m.isFenced = slices.ContainsFunc(alarms, kv.Alarm.IsFence)
-	if err == nil && m.other.Forced {
-		m.sharesKeys, err = s.sharesVersion(ctx, source)
-		m.sharesKeys = m.sharesKeys || s.sharesTenant(ctx, source)
-	}
 	return err
-}
-
-// sharesVersion reports whether one of the first keys is the same on both sides, with its value
-// and revisions. That shows a common history after a recovery or a restore has changed the ID.
-func (s *Store) sharesVersion(ctx context.Context, source Source) (bool, error) {
-	own, err := s.Node.Range(ctx, kv.RangeRequest{Limit: batchWrites, BytesMax: pageBytes})
-	if err != nil || len(own.KVs) == 0 {
-		return false, err
-	}
-	keys := kv.Range{Start: own.KVs[0].Key, End: kv.PointRange(own.KVs[len(own.KVs)-1].Key).End}
-	theirs, err := source.Range(ctx, kv.RangeRequest{Range: keys, Limit: batchWrites})
-	return slices.ContainsFunc(own.KVs, func(a kv.KeyValue) bool {
-		return slices.ContainsFunc(theirs.KVs, func(b kv.KeyValue) bool { return same(a, b) })
-	}), err
-}
-
-// sharesTenant is sharesVersion for the tenants. Those that the source lacks show nothing.
-func (s *Store) sharesTenant(ctx context.Context, source Source) bool {
-	shared, _ := s.eachTenant(ctx, isInCatalog, func(t *Store) (bool, error) {
-		theirs, err := t.counterpartIn(source)
-		if err != nil {
-			return false, err
-		}
-		return t.sharesVersion(ctx, theirs)
-	})
-	return len(shared) > 0
 }
 
 // fenceInDoubt stops the writes of a primary, and returns the problem for its status.

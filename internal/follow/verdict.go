@@ -65,7 +65,7 @@ func (s situation) obstacles() (list []string) {
 	addIf(r.Moves, tenantMoves)
 	addIf(!s.hasQuorum(), "no leader reports: a quorum is missing, or is not upgraded yet")
 	addIf(r.Mode == wire.ModeCopying, "the copy of the source is not finished")
-	addIf(r.Differs, "its keys differ from the source's")
+	addIf(r.Differs && s.problem(taskReplay) == "", "its keys differ from the source's")
 	addIf(r.Overtaken, otherFence)
 	addIf(r.Full, errOverQuota.Error())
 	for t := range tasks {

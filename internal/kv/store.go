@@ -3,6 +3,7 @@ package kv
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 )
@@ -77,6 +78,18 @@ func Delete(ctx context.Context, s Store, req DeleteRequest) (TxnResponse, error
 	return s.Txn(ctx, TxnRequest{Success: []Op{{Delete: &req}}})
 }
 
+// SkipTo raises the revision to rev, and compacts all below, so that watchers list again. It may be
+// repeated.
+func SkipTo(ctx context.Context, s Store, rev Revision) error {
+	if _, err := s.BumpRevision(ctx, rev); err != nil {
+		return err
+	}
+	if _, err := s.Compact(ctx, rev); !errors.Is(err, ErrCompacted) {
+		return err
+	}
+	return nil
+}
+
 // Status is a node's view of itself and its cluster.
 type Status struct {
 	Cluster ClusterID `json:"cluster_id,string"`
@@ -86,6 +99,8 @@ type Status struct {
 	// Founding is 0 until the node knows it. It can change until all founders have met, or
 	// until all nodes of an earlier release are upgraded.
 	Founding FoundingID `json:"founding_id,omitempty,string"`
+	// History is that of the cluster's keys. It is zero until the node knows it.
+	History History `json:"history,omitzero"`
 	// Revision is the highest that the node has seen.
 	Revision Revision `json:"revision"`
 	Ready    bool     `json:"ready"`

@@ -68,6 +68,9 @@ func (n *Node) RestoredAt() kv.Revision {
 	return 0
 }
 
+// Founding returns the short form of the cluster's founding, or 0 until the node knows it.
+func (n *Node) Founding() kv.FoundingID { return n.membership.state().Founding.ID() }
+
 // restoredTopic has an answer from a node that runs for the first time since it was restored.
 const restoredTopic = "just-restored"
 

@@ -31,7 +31,7 @@ func Restore(c Config, from repair.Backup) (repair.Restoration, error) {
 		},
 		Cluster: func(checksum [sha256.Size]byte, first kv.Revision) (kv.ClusterID, string) {
 			cl := c.Cluster
-			cl.Token = cl.restoredToken(checksum, first, from.WithoutUsers)
+			cl.Token = cl.restoredToken(checksum, first, &from)
 			return cl.id(), cl.Token
 		},
 	}
@@ -53,15 +53,18 @@ func Restore(c Config, from repair.Backup) (repair.Restoration, error) {
 const tokenPrefix = "restored-"
 
 // restoredToken returns the token of a cluster that starts from a backup, with first
-// revision at and with or without users. Other backups lead to other tokens. If cl has
-// no token, it depends on the addresses, as without a backup.
+// revision at. Other backups and options lead to other tokens. If cl has no token, it depends on
+// the addresses, as without a backup.
 func (cl Cluster) restoredToken(
-	checksum [sha256.Size]byte, at kv.Revision, withoutUsers bool,
+	checksum [sha256.Size]byte, at kv.Revision, from *repair.Backup,
 ) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%x %d %s %s", checksum, int64(at), cl.id(), cl.Token)
-	if withoutUsers {
+	if from.WithoutUsers {
 		fmt.Fprint(h, " without users")
+	}
+	if from.Raise || from.ReadOnly {
+		fmt.Fprint(h, " ", from.Raise, from.ReadOnly)
 	}
 	return tokenPrefix + hex.EncodeToString(h.Sum(nil)[:sha256.Size/2])
 }

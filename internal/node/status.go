@@ -26,7 +26,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Version: n.cfg.Version, Storage: n.space.storage(),
 		Alarms:  slices.Clone(n.withDiskAlarms(n.alarms())),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
-		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
+		MapVersion: m.Version(), Founding: n.Founding(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
 		Tenants: m.TenantsStatus(n.isRunning), Calls: n.calls.last.Load(),
 	}

@@ -103,6 +103,7 @@ func (s *Server) followConfig(
 	cfg := follow.Config{
 		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout, NodeName: c.Node.Name,
 		Runtime: sched.RealTime{}, Log: c.Node.Logger, Endpoints: c.Source.Endpoints,
+		ReadOnly: c.ReadOnly,
 	}
 	optionsOf := func(to follow.Address) (etcdclient.Options, error) {
 		source := c.Source
@@ -123,6 +124,10 @@ func (s *Server) followConfig(
 	}
 	if id == kv.DefaultTenant {
 		cfg.Layout, cfg.IsJustRestored = s.layout, s.node.IsJustRestored
+		cfg.Time = func() (time.Time, bool) {
+			now, trust := s.node.Time()
+			return now, trust.MayRecord()
+		}
 	}
 	cfg.Renewed = func(ctx context.Context) []kv.LeaseID {
 		return renewedTopic.ask(ctx, s.node, id, 0)

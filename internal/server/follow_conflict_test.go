@@ -98,5 +98,5 @@ func TestRestoreLooksLikeKeyChangedTwice(t *testing.T) {
 	a.start().put("y", "same")
 	b.start()
 	commit(kv.Op{Put: &kv.PutRequest{Key: []byte("x")}})
-	b.awaitStartOver("restored or replaced: its keys differ at revision 8")
+	b.startOver("restored or replaced: its keys differ at revision 8")
 }

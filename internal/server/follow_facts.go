@@ -98,6 +98,6 @@ func (s *Server) layout() follow.Layout {
 	m := s.node.ShardMap()
 	return follow.Layout{
 		HasSplit: m.Oracle() == kv.SystemShard, HasTenants: len(m.Tenants) > 0,
-		RestoredAt: s.node.RestoredAt(),
+		RestoredAt: s.node.RestoredAt(), Founding: s.node.Founding(),
 	}
 }

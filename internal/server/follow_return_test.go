@@ -1,8 +1,6 @@
 package server_test
 
 import (
-	"bytes"
-	"io"
 	"os"
 	"strings"
 	"sync"
@@ -13,22 +11,11 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
-	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // stopAndRestore replaces the cluster's directory by a restored backup.
-func (h tenantHost) stopAndRestore() {
-	var file []byte
-	must(0, h.root.Backup(h.t.Context(), 0, func(r io.Reader) (err error) {
-		file, err = io.ReadAll(r)
-		return err
-	}))
-	h.stop()
-	h.config.Dir = h.t.TempDir()
-	from := repair.Backup{Name: "backup", File: bytes.NewReader(file)}
-	must(node.Restore(must(h.config.Resolve()).Node, from))
-}
+func (h tenantHost) stopAndRestore() { h.restore(h.root.backUp(), repair.Backup{}) }
 
 // startAndBlock starts a cluster that must not serve, and waits for a reason with a text.
 func (c *cluster) startAndBlock(text string) {

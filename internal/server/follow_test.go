@@ -166,7 +166,7 @@ func TestSourceCompactsPast(t *testing.T) {
 	b.requireEqual(a, floor)
 	b.stop()
 	must(a.Compact(t.Context(), must(a.BumpRevision(t.Context(), 1000))))
-	b.start().awaitStartOver("may have been restored")
+	b.start().awaitStartOver("-7.compacted.db") // the identity shows that this is no restore
 	if kept := must(b.server.Status(t.Context())).Follow.Kept; len(kept) != 2 {
 		t.Errorf("it keeps %q", kept)
 	}
@@ -188,7 +188,7 @@ func TestSourceIsRestored(t *testing.T) {
 	a.stop()
 	a.config.Dir = backup
 	a.start()
-	b.awaitStartOver("restored")
+	b.startOver("restored")
 	b.requireEqual(a, kv.FirstRevision)
 	if b.promote(follow.Request{}); b.put("next") != 4 {
 		t.Errorf("after the promotion it has %v", b.list(0))
@@ -224,7 +224,7 @@ func TestSourceSkipsLostWrites(t *testing.T) {
 	t.Parallel()
 	a, b := loseLastWrites(t)
 	must(a.BumpRevision(t.Context(), 1000))
-	b.start().awaitStartOver("its keys differ")
+	b.start().startOver("its keys differ")
 }
 
 func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
@@ -234,7 +234,7 @@ func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
 	if _, err := b.start().Promote(t.Context(), follow.Request{}); err == nil {
 		t.Fatal("it is promoted")
 	}
-	b.awaitStartOver("its keys differ")
+	b.startOver("its keys differ")
 }
 
 func TestDryRunFindsDirectWriters(t *testing.T) {

@@ -86,6 +86,9 @@ func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
 			must(0, a.SetAuth(ctx, true))
 			b := a.standBy(newCluster(t, "b"))
 			a.restartIn(earlier)
+			if lost != nil {
+				b.startOverAs(b.root, "restored")
+			}
 			b.awaitObstacle("authentication is off at the source")
 			b.awaitKeys("root", "", 1)
 			if resp, err := b.Range(ctx, kv.RangeRequest{}); err == nil {
@@ -115,7 +118,7 @@ func TestSourceIsRestoredBeforeItsFirstWrites(t *testing.T) {
 	b := a.standBy(newCluster(t, "b"))
 	b.awaitKeys("shop", "", 1)
 	a.restartIn(earlier)
-	b.awaitStartOver("restored")
+	b.startOverAs(b.root, "restored")
 	b.awaitPromotable()
 	b.awaitKeys("shop", "", 0)
 	paths := must(filepath.Glob(filepath.Join(b.config.Dir, "before-start-over-shop-*.db")))

@@ -154,7 +154,7 @@ func TestStandbyKeepsTenantsFromEmptySource(t *testing.T) {
 	a.start()
 	b.await("a refusal", func(st *kv.FollowStatus) bool {
 		return slices.ContainsFunc(st.Verdict.Obstacles, func(text string) bool {
-			return strings.Contains(text, "never had tenants")
+			return strings.Contains(text, "--start-over")
 		})
 	})
 	b.root.promote(follow.Request{Force: true})

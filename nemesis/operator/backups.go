@@ -70,8 +70,8 @@ func (c *cluster) restoreFrom(source string) {
 			delete(n.settings, "initial-cluster")
 		}
 		first := c.nodes[0]
-		c.run("restore %s --config %s --join= --initial-cluster-state new %s",
-			source, c.configure(first), c.newBump())
+		c.run("restore %s --config %s --join= --initial-cluster-state new", source,
+			c.configure(first))
 		c.start(first)
 		c.join(first, c.nodes[1:]...)
 	}
@@ -81,16 +81,12 @@ func (c *cluster) restoreFrom(source string) {
 func (c *cluster) restoreAll(source string) (out string) {
 	c.wipe(c.nodes...)
 	c.listFounders()
-	bump := c.newBump()
 	for _, n := range c.nodes {
-		out = c.run("restore %s --config %s %s", source, c.configure(n), bump)
+		out = c.run("restore %s --config %s", source, c.configure(n))
 	}
 	c.start(c.nodes...)
 	return out
 }
-
-// newBump returns the flag for more billions than any time before.
-func (c *cluster) newBump() string { return c.newName("--bump-revision ") + "000000000" }
 
 func (c *cluster) restoreCarelessly() {
 	c.refusesRestore(c.cutShort(c.saved.file))
@@ -171,7 +167,7 @@ func (c *cluster) awaitScheduled() {
 			return errors.Join(err, errors.New("there is no new one"))
 		}
 		for _, f := range files {
-			if f.Owner != files[i].Owner {
+			if f.Owner != files[i].Owner || f.History != files[i].History {
 				c.must(folder.Remove(ctx, f.Name))
 			}
 		}

@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"hash/crc32"
 	"log/slog"
 	"slices"
 	"time"
@@ -50,6 +51,11 @@ type cluster struct {
 	started func(*process)
 	// followed, unless it is nil, is called with each answer to a wire.Follow.
 	followed func(*wire.Follow, *wire.Followed)
+}
+
+// founding differs for each cluster of a run, whatever their IDs are.
+func (c *cluster) founding() kv.FoundingID {
+	return kv.FoundingID(crc32.ChecksumIEEE([]byte(c.name)))
 }
 
 // found starts a new cluster.
@@ -117,6 +123,7 @@ func (c *cluster) start(n *sim.Node) {
 		if c.source != nil {
 			cfg.Endpoints = c.source.address().Endpoints
 		}
+		cfg.Layout = func() follow.Layout { return follow.Layout{Founding: c.founding()} }
 		if c.configured != nil {
 			c.configured(p, &cfg)
 		}

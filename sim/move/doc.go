@@ -20,7 +20,7 @@
 //  6. Nothing runs for a tenant once it is promoted.
 //
 // RunHosting moves keys between the tenants of one cluster instead, by the real hosting.Manager.
-// RunStandby gives such a cluster a standby.
+// RunStandby gives such a cluster a standby. RunRaise starts one as after a restore.
 //
 // It has no users, no gRPC, and no clocks that drift.
 package move

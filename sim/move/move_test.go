@@ -43,6 +43,8 @@ func TestWholeCopy(t *testing.T) {
 
 func TestStartOver(t *testing.T) { runSeeds(t, RunStartOver) }
 
+func TestRaise(t *testing.T) { runSeeds(t, RunRaise) }
+
 func TestTrouble(t *testing.T) {
 	for seed := range suite.Size[uint64](3, 12) {
 		if r := run(t, RunTrouble, seed); r.Err != nil {

@@ -193,17 +193,25 @@ func (w *world) restore(c *cluster) {
 	c.source, c.hidden = w.primary, true
 	w.beginLoad(past)
 	w.load.beginWitness(kv.Revision(w.load.witness.At()))
-	w.awaitStartOver(c)
+	hasIdentity := old.etcd == nil && !old.tenant.IsTenant() && !w.primary.tenant.IsTenant()
+	if wasAsked := w.awaitStartOver(c); hasIdentity && !wasAsked {
+		w.failf("%s has given up its keys for another history, and nobody has asked it to", c.name)
+	}
 	if c.saves == saves {
 		w.failf("%s has replaced its keys, and not saved them", c.name)
 	}
 }
 
-// awaitStartOver lets clients return to a follower once no node has the keys of another history.
-func (w *world) awaitStartOver(c *cluster) {
+// awaitStartOver lets clients return to a follower once no node has the keys of another history. It
+// gives the command for that if a status advises it, and reports whether it has.
+func (w *world) awaitStartOver(c *cluster) (wasAsked bool) {
 	key := fmt.Sprint("restart/", w.now)
 	w.eventually("the new history in "+c.name, func() error {
 		w.load.issueAt(w.primary.anyProcess(), drive.Mark(key, fmt.Sprint(w.Random())))
+		if c.reportsProblem("--start-over") {
+			wasAsked = true
+			_, _ = c.ask(follow.Request{StartOver: true})
+		}
 		for _, p := range c.processes {
 			var resp kv.RangeResponse
 			req := kv.RangeRequest{Range: kv.PointRange([]byte(key)), Serializable: true}
@@ -219,6 +227,7 @@ func (w *world) awaitStartOver(c *cluster) {
 		return nil
 	})
 	c.hidden = false
+	return wasAsked
 }
 
 // rewrite writes revisions to a new cluster.
@@ -271,8 +280,8 @@ func (w *world) switchBack(c *cluster) {
 		w.sleep(w.upTo(500 * time.Millisecond))
 	}
 	w.setSource(c)
-	if c.hidden {
-		w.awaitStartOver(c)
+	if c.hidden && w.awaitStartOver(c) {
+		w.failf("the old primary %s needs a command to become the standby", c.name)
 	}
 	w.perform(procedure{"switch back", (*world).promote}, c)
 	w.setSource(c.source)

@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -30,8 +31,10 @@ func (s *side) configure(p *process, cfg *follow.Config) {
 	}
 	cfg.Host = p.tenants
 	cfg.Layout = func() follow.Layout {
-		return follow.Layout{HasTenants: len(p.tenants.ShardMap().Tenants) > 0}
+		hasTenants := len(p.tenants.ShardMap().Tenants) > 0
+		return follow.Layout{HasTenants: hasTenants, Founding: s.founding()}
 	}
+	cfg.Time = func() (time.Time, bool) { return asToday(s.w.Now()), true }
 }
 
 // ShardMap does not block, unlike that of a host.
@@ -76,6 +79,8 @@ func (h *tenantsHost) Follower(_ context.Context, id kv.ShardID) (*follow.Store,
 	switch s := h.ShardMap().Shard(id); {
 	case s == nil:
 		return nil, kv.ErrTenantNotFound
+	case id == kv.DefaultTenant:
+		return h.store, nil
 	case s.Tenant.Lost:
 		return nil, kv.ErrTenantLost
 	}

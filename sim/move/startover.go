@@ -72,12 +72,15 @@ func (p *process) checkFeatures(req *wire.Follow) error {
 	return nil
 }
 
-// awaitProblem waits until the status of a node has a problem with a text.
-func (c *cluster) awaitProblem(text string) {
-	reports := func(p *process) bool {
+// reportsProblem reports whether the status of a node has a problem with a text.
+func (c *cluster) reportsProblem(text string) bool {
+	return slices.ContainsFunc(c.processes, func(p *process) bool {
 		return strings.Contains(orZero(p.store.Report().Status).Problem, text)
-	}
-	if !c.w.await(recoveryMax, func() bool { return slices.ContainsFunc(c.processes, reports) }) {
+	})
+}
+
+func (c *cluster) awaitProblem(text string) {
+	if !c.w.await(recoveryMax, func() bool { return c.reportsProblem(text) }) {
 		c.w.failf("no status says %q", text)
 	}
 }

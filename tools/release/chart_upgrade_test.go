@@ -136,7 +136,7 @@ func TestTheChartRestoresOnce(t *testing.T) {
 	} {
 		rendered := render(t, append(test.flags, "--set=restore=s3://b/p,restoreKeySecret=key")...)
 		for _, part := range []string{
-			"initContainers:", "secretName: key", "--bump-revision=100000000000\n",
+			"initContainers:", "secretName: key", "--bump-revision=auto\n",
 		} {
 			if strings.Contains(rendered, part) != test.restores {
 				t.Errorf("%s: has %q: %t", test.name, part, !test.restores)

@@ -61,9 +61,8 @@ serviceAccount:
 restore: ""
 # If that backup is encrypted: a secret with the private age key as backup.key.
 restoreKeySecret: ""
-# How far above the backup's revision the cluster begins, as with --bump-revision auto. Double it if
-# the backup is older than the last restore.
-restoreBump: 100000000000
+# How far above the backup's revision the cluster begins. auto is above all that clients have seen.
+restoreBump: auto
 
 # An etcd or a Miruvor that a new cluster follows until miruvor promote.
 follow:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
@@ -31,6 +32,11 @@ func (s *maintenanceServer) Snapshot(
 		if ctx, tables, err = s.api.users.ForSnapshot(ctx); err != nil {
 			return toEtcdError(err)
 		}
+	}
+	// The keys of a fenced cluster are out of date. Only the standby that takes over needs them.
+	_, err := s.api.store.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
+	if errors.Is(err, kv.ErrFenced) && !auth.IsStandby(ctx) {
+		return toEtcdError(err)
 	}
 	defer prometheus.NewTimer(s.api.metrics.snapshots).ObserveDuration()
 	held, err := s.api.limiters.ledger.Await(ctx, admission.Files, 1)

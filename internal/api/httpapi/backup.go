@@ -35,6 +35,7 @@ func (a *backupAPI) backup(w http.ResponseWriter, r *http.Request) error {
 		Revision: q.revision("revision"), Whole: r.Header.Get(kvjson.TenantHeader) == "",
 		Unnamed: isFromRelease030(r),
 	}
+	req.Anonymous = req.Unnamed || r.Header.Get(kvjson.ReadsOwner) == "true"
 	if q.err != nil {
 		return q.err
 	}
@@ -101,8 +102,13 @@ func (a *backupAPI) restoreTenant(w http.ResponseWriter, r *http.Request) error 
 	q := parseQuery(r, "from_tenant", "quota_bytes", "bump_revision", "user")
 	opts := online.RestoreOptions{
 		QuotaBytes: q.number("quota_bytes", kv.TenantQuotaMax),
-		Bump:       kv.Revision(q.number("bump_revision", int64(kv.BumpMax))),
 		Users:      q.values["user"],
+	}
+	if bump := q.values.Get("bump_revision"); bump == "auto" {
+		opts.Force = true
+	} else if bump != "" {
+		opts.Bump = new(kv.Revision(q.number("bump_revision", int64(kv.BumpMax))))
+		opts.Force = *opts.Bump != 0
 	}
 	name, err := nameOf(r, tenantRoute)
 	if err = cmp.Or(err, q.err); err != nil {

@@ -94,7 +94,7 @@ func tellBackups(t *testing.T, doc *description) {
 		return body, err
 	}
 	file, err1 := ask("GET", "/v1/backup", "", nil)
-	_, err2 := ask("POST", "/v1/tenants/{id}/restore", "?from_tenant=default", file)
+	_, err2 := ask("POST", "/v1/tenants/{id}/restore", "?from_tenant=default&bump_revision=0", file)
 	_, err3 := ask("POST", "/v1/tenants/{id}/rewind", "?revision=1", nil)
 	client, err := httpclient.New(httpclient.Options{
 		Endpoints: []string{address}, User: "root", Password: "r",

@@ -49,7 +49,7 @@ func (c *Client) backupAt(
 		return err
 	}
 	req.Header.Set("TE", "trailers")
-	req.Header.Set(kvjson.ReadsOwner, "true")
+	req.Header.Set(kvjson.ReadsOwner, "history")
 	resp, err := c.begin(ctx, to, call, req, false)
 	if err != nil {
 		return err

@@ -79,17 +79,17 @@ func TestBegunAnew(t *testing.T) {
 		t.Errorf("removed are %v", old)
 	}
 	_, err := Latest("x", files)
-	if err == nil || !strings.Contains(err.Error(), "began anew") ||
+	if err == nil || !strings.Contains(err.Error(), "lost writes") ||
 		!strings.Contains(err.Error(), "at 800") {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestLatest: the newest is taken, unless two clusters use the place at the same time.
+// TestLatest: of two clusters whose backups name no parent, either may be a drill.
 func TestLatest(t *testing.T) {
 	restored := []File{file(1, day(1)), file(1, day(2)), file(2, day(3)), file(2, day(4))}
-	if last, err := Latest("x", restored); err != nil || last != restored[3] {
-		t.Errorf("%+v, %v", last, err)
+	if last, err := Latest("x", restored); err == nil {
+		t.Errorf("it takes %+v", last)
 	}
 	both := []File{file(1, day(1)), file(2, day(2)), file(1, day(3))}
 	_, err := Latest("x", both)

@@ -20,6 +20,7 @@
 //  5. Every request to a store has a timeout.
 //  6. Listing and retention go by names alone, so encrypted backups need no key for them.
 //  7. A jump of the clocks removes no more than one more backup would (decision 61).
+//  8. A cluster whose keys are out of date makes no backup.
 package archive
 
 import (
@@ -70,6 +71,8 @@ func (o Owner) mayOwn(f File) bool { return f.Owner == o || f.Owner == Owner{Clu
 type File struct {
 	Name string
 	Owner
+	// History is zero if it is the one that the owner's founding has begun.
+	History kv.History
 	// Time is when the backup began, and Revision that of its keys. Earlier versions may have
 	// named a slightly lower one.
 	Time     time.Time
@@ -85,51 +88,63 @@ const clockSkewMax = time.Minute
 // InFuture reports whether a backup's time is so far ahead that a clock is or was wrong.
 func InFuture(begun time.Time) bool { return time.Until(begun) > clockSkewMax }
 
-// A name is miruvor-20261224T014352Z-0123456789abcdef-fedcba9876543210-4711.backup: the time in
-// UTC, the cluster, its founding unless that is 0, the revision.
+// A name is miruvor-TIME-CLUSTER[-FOUNDING[-HISTORY[-PARENT-LEFT_AT-SECONDS]]]-REVISION.backup, such
+// as miruvor-20261224T014352Z-0123456789abcdef-fedcba9876543210-4711.backup. The time is in UTC.
+// The parts in brackets are left out if they are 0.
 const (
 	namePrefix = "miruvor-"
 	nameSuffix = ".backup"
 	nameTime   = "20060102T150405Z"
 )
 
-// NameOf returns the name of a backup.
+// NameOf returns the name of a backup whose history the owner's founding has begun.
 func NameOf(owner Owner, begun time.Time, at kv.Revision) string {
+	return newFile(owner, kv.History{}, begun, at).Name
+}
+
+func newFile(owner Owner, h kv.History, begun time.Time, at kv.Revision) File {
+	if h == (kv.History{ID: kv.HistoryID(owner.Founding)}) {
+		h = kv.History{}
+	}
 	by := owner.Cluster.String()
 	if owner.Founding != 0 {
 		by += "-" + owner.Founding.String()
 	}
-	return fmt.Sprintf("%s%s-%s-%d%s", namePrefix, begun.UTC().Format(nameTime), by, int64(at),
-		nameSuffix)
+	if h.ID != 0 {
+		by += "-" + h.ID.String()
+	}
+	if h.Parent != 0 {
+		by += fmt.Sprintf("-%v-%d-%d", h.Parent, int64(h.LeftAt), h.LeftAtSeconds)
+	}
+	begun = begun.UTC()
+	name := fmt.Sprintf("%s%s-%s-%d%s", namePrefix, begun.Format(nameTime), by, int64(at), nameSuffix)
+	return File{Name: name, Owner: owner, History: h, Time: begun, Revision: at}
 }
 
-// IsName reports whether NameOf has made a name.
+// IsName reports whether a name is that of a backup.
 func IsName(name string) bool {
 	_, ok := parseName(name)
 	return ok
 }
 
-// parseName is the inverse of NameOf.
+// parseName is the inverse of newFile.
 func parseName(name string) (File, bool) {
-	const fields = 4
 	parts := strings.Split(
 		strings.TrimSuffix(strings.TrimPrefix(name, namePrefix), nameSuffix), "-")
-	if len(parts) == fields-1 {
-		parts = slices.Insert(parts, 2, "0")
-	}
-	if len(parts) != fields {
-		return File{}, false
-	}
 	// A field that doesn't parse fails the round trip below.
-	begun, _ := time.Parse(nameTime, parts[0])
-	cluster, _ := strconv.ParseUint(parts[1], 16, 64)
-	founding, _ := strconv.ParseUint(parts[2], 16, 64)
-	at, _ := strconv.ParseInt(parts[3], 10, 64)
-	f := File{
-		Name: name, Owner: Owner{kv.ClusterID(cluster), kv.FoundingID(founding)}, Time: begun,
-		Revision: kv.Revision(at),
+	field := func(i, base int) (number uint64) {
+		if i < len(parts)-1 {
+			number, _ = strconv.ParseUint(parts[i], base, 64)
+		}
+		return number
 	}
-	return f, NameOf(f.Owner, f.Time, f.Revision) == name
+	begun, _ := time.Parse(nameTime, parts[0])
+	at, _ := strconv.ParseInt(parts[len(parts)-1], 10, 64)
+	f := newFile(Owner{kv.ClusterID(field(1, 16)), kv.FoundingID(field(2, 16))}, kv.History{
+		ID: kv.HistoryID(field(3, 16)), Parent: kv.HistoryID(field(4, 16)),
+		LeftAt: kv.Revision(field(5, 10)), LeftAtSeconds: int64(field(6, 10)),
+	}, begun, kv.Revision(at))
+	return f, f.Name == name
 }
 
 // listed orders backups by time, and notes which of all names in their archive follow them.
@@ -160,35 +175,4 @@ func inOrder(files []File) []File {
 		ordered = slices.Insert(ordered, i, f)
 	}
 	return ordered
-}
-
-// Latest returns the newest of some backups, which are in the order of List. It returns
-// an error if several clusters use the same place at the same time, or if a newly
-// founded cluster, perhaps by mistake, has followed the lost one.
-func Latest(where string, files []File) (File, error) {
-	if len(files) == 0 {
-		return File{}, fmt.Errorf("there is no backup in %s", where)
-	}
-	files = inOrder(files)
-	last := files[len(files)-1]
-	first := slices.IndexFunc(files, func(f File) bool { return f.Owner == last.Owner })
-	for _, f := range files[first:] {
-		if f.Owner != last.Owner {
-			return File{}, fmt.Errorf("%s has backups of several clusters; choose one from "+
-				"miruvor backup list, such as %s", where, last.Name)
-		}
-	}
-	for _, f := range slices.Backward(files) {
-		if f.Revision > last.Revision && last.Time.After(time.Now()) {
-			return File{}, fmt.Errorf("%s in %s is dated in the future, and is not the newest "+
-				"backup. Choose one from miruvor backup list, such as %s", last.Name, where, f.Name)
-		}
-		if f.Revision > last.Revision {
-			return File{}, fmt.Errorf("the newest backup in %s is of a cluster that began "+
-				"anew: it is at revision %d, and an earlier one at %d. Choose one from "+
-				"miruvor backup list, such as %s", where, int64(last.Revision),
-				int64(f.Revision), f.Name)
-		}
-	}
-	return last, nil
 }

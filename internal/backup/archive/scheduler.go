@@ -99,6 +99,8 @@ type Scheduler struct {
 	bytes       int64
 	running     bool
 	problem     string
+	// outdated is the last result of Plan.whyOutdated. It is no fault of this node.
+	outdated string
 	// failed counts the failures since the last success, failures all.
 	failed, failures int64
 	// unwritable is the error of the last probe. Only Run changes it.
@@ -254,6 +256,9 @@ func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) 
 	if s.listed && !s.isDue() {
 		return
 	}
+	if s.noteOutdated(answers[0].Status.Follow) {
+		return
+	}
 	owner := ownerOf(&answers[0].Status)
 	_, err := s.list(ctx, owner)
 	if err == nil && s.isDue() {
@@ -265,6 +270,14 @@ func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) 
 	if s.noteResult(err); err != nil {
 		s.probe(ctx, owner)
 	}
+}
+
+// noteOutdated reports whether Plan.whyOutdated keeps the cluster from making a backup.
+func (s *Scheduler) noteOutdated(f *kv.FollowStatus) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.outdated = s.plan.whyOutdated(f)
+	return s.outdated != ""
 }
 
 func (s *Scheduler) noteResult(err error) {
@@ -356,7 +369,7 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	s.setRunning(true)
 	defer s.setRunning(false)
 	started := time.Now()
-	var begun time.Time
+	var made File
 	var sum backup.Summary
 	var omitted []string
 	var firstCause error
@@ -364,11 +377,10 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 		omitted, firstCause = append(omitted, tenant), cmp.Or(firstCause, cause)
 	}
 	for range attempts {
-		if sum, begun, err = s.write(ctx, owner, size, omit); !errors.Is(err, kv.ErrCompacted) {
+		if sum, made, err = s.write(ctx, owner, size, omit); !errors.Is(err, kv.ErrCompacted) {
 			break
 		}
 	}
-	made, _ := parseName(NameOf(owner, begun, sum.Revision))
 	if err == nil && s.plan.History {
 		err = s.dropIfBypassed(ctx, made)
 	}
@@ -379,7 +391,7 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	if err != nil {
 		return err
 	}
-	s.recordBackup(begun, sum.Bytes)
+	s.recordBackup(made.Time, sum.Bytes)
 	s.log.Info("backup made", event.Backup, "to", s.plan.To.String(), "name", made.Name,
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"tenants", sum.Tenants.Count, "took", time.Since(started).Round(time.Millisecond))
@@ -413,28 +425,44 @@ var errCopied = errors.New("the cluster has copied its source again meanwhile")
 // wasCopying reports whether a follower may have copied its source between two statuses.
 func wasCopying(before, after *kv.Status) bool {
 	a, b := before.Follow, after.Follow
-	return a != nil && b != nil && a.State != kv.Primary &&
+	return before.History != after.History || a != nil && b != nil && a.State != kv.Primary &&
 		(!before.Ready || !after.Ready || a.StartedOver != b.StartedOver)
+}
+
+// followerLagMax is how far a standby may be behind its source beyond one interval of backups.
+const followerLagMax = 10 * time.Second
+
+// whyOutdated says why a backup would look more current than its keys are, or returns "". A standby
+// that has lost its source still makes the one backup that has its last writes.
+func (p *Plan) whyOutdated(f *kv.FollowStatus) string {
+	switch {
+	case f == nil:
+	case f.State == kv.Fenced:
+		return "the cluster is fenced, so its keys are out of date"
+	case f.Verdict == nil:
+	case f.Verdict.Loss == nil || f.Verdict.Loss.Seconds > (p.Every+followerLagMax).Seconds():
+		return "the cluster is behind its source, so its keys are out of date"
+	}
+	return ""
 }
 
 // write writes a backup as of the current revision. It begins only once that is known, so that
 // the times of backups ascend with their revisions.
 func (s *Scheduler) write(
 	ctx context.Context, owner Owner, size int64, omit func(tenant string, cause error),
-) (sum backup.Summary, begun time.Time, err error) {
+) (sum backup.Summary, made File, err error) {
 	before, err := s.cluster.Status(ctx)
 	if err != nil {
-		return sum, begun, err
+		return sum, made, err
 	}
 	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
 	if err != nil {
-		return sum, begun, err
+		return sum, made, err
 	}
-	begun = s.now().Truncate(time.Second)
-	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users, Omit: omit}
+	made = newFile(owner, before.History, s.now().Truncate(time.Second), now.Revision)
+	opts := backup.Options{Time: made.Time, Revision: now.Revision, Users: s.users, Omit: omit}
 	opts.Tenants, _ = s.cluster.(backup.Tenants)
-	name := NameOf(owner, begun, now.Revision)
-	err = s.plan.create(ctx, name, size, func(w io.Writer) (err error) {
+	err = s.plan.create(ctx, made.Name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
 			return err
 		}
@@ -443,13 +471,13 @@ func (s *Scheduler) write(
 		}
 		// If listing fails, an extra backup is better than none.
 		files, _ := s.list(ctx, owner)
-		later := func(f File) bool { return f.Name > name && f.Revision >= now.Revision }
+		later := func(f File) bool { return f.Name > made.Name && f.Revision >= now.Revision }
 		if slices.ContainsFunc(files, later) {
 			return errOvertaken
 		}
 		return nil
 	})
-	return sum, begun, err
+	return sum, made, err
 }
 
 func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
@@ -487,6 +515,9 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 		}
 	}
 	st.Late = age > 2*s.plan.Every
+	if st.Late {
+		st.Problem = cmp.Or(st.Problem, s.outdated)
+	}
 	s.yield(st)
 	return st
 }

@@ -176,7 +176,7 @@ func TestBackupOfTheFutureStopsNone(t *testing.T) {
 		if st := c.scheduler.Status(); st.Late || !st.Time.Equal(files[2].Time) {
 			t.Errorf("%+v", st)
 		}
-		if last, err := Latest(dir, files); last != files[2] {
+		if last, err := Latest(dir, files); last.Name != files[2].Name {
 			t.Errorf("the newest: %v", err)
 		}
 	})

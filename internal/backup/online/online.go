@@ -65,6 +65,8 @@ type BackupRequest struct {
 	Whole bool
 	// Unnamed leaves out a tenant's settings.
 	Unnamed bool
+	// Anonymous is backup.Options.Anonymous.
+	Anonymous bool
 }
 
 // Backup writes a backup to w. That of a tenant other than the default one has no users.
@@ -73,13 +75,17 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 	if err != nil {
 		return err
 	}
-	opts := backup.Options{Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node}
+	opts := backup.Options{
+		Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node,
+		Anonymous: req.Anonymous,
+	}
 	if !req.Unnamed {
 		if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
 			return err
 		}
 	}
 	if tenant.Shard == kv.DefaultTenant {
+		opts.Anonymous = opts.Anonymous || !req.Whole // a part of the cluster can't continue it
 		opts.Users = func(context.Context) (*auth.Tables, error) {
 			t, err := s.cfg.Users.Tables(ctx, nil)
 			if err == nil && req.Revision != 0 {

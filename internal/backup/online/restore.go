@@ -15,18 +15,18 @@ import (
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/sched"
 )
-
-// bumpMin is far more than the leases that expire in the old shard after its fence. It is far less
-// than the usual bump of a restored cluster, which has to exceed all since its backup.
-const bumpMin = 10_000_000
 
 // RestoreOptions configure Restore. The zero RestoreOptions are usable.
 type RestoreOptions struct {
 	// QuotaBytes is 0 for the tenant's quota, or else the one in the backup.
 	QuotaBytes int64
-	// Bump is how far the first revision is above those of the backup and the old shard.
-	Bump kv.Revision
+	// Bump is how far the first revision is above those of the backup and the old shard. With nil
+	// it is above all that clients can have seen, also of a tenant that was deleted.
+	Bump *kv.Revision
+	// Force replaces a tenant that does not answer.
+	Force bool
 	// Users exist already, and join the tenant. Without any, a new tenant gets one of its name.
 	Users []string
 }
@@ -72,7 +72,7 @@ func (j *restoreJob) run(ctx context.Context) error {
 	quota, err := j.quota(ctx)
 	n := auth.NewTenant{
 		Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Share: j.src.saved.Share,
-		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Bump != 0, Former: j.src.former,
+		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Force, Former: j.src.former,
 	}
 	if err == nil && j.done.Created && len(n.Users) == 0 {
 		j.done.User, j.done.Password = old.Name, rand.Text()
@@ -96,8 +96,24 @@ func (j *restoreJob) quota(ctx context.Context) (int64, error) {
 
 // firstRevision returns the revision at which the new shard has to begin.
 func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
+	old, err := j.oldRevision(ctx)
+	now := sched.Now(j.Node)
+	switch {
+	case err != nil:
+		return 0, err
+	case j.opts.Bump == nil:
+		ofFile := kv.RevisionAfter(j.src.revision, j.src.header.Time, now)
+		return max(ofFile, kv.RevisionAfter(old, now, now)), nil
+	case j.done.Created:
+		return j.src.revision + *j.opts.Bump, nil
+	}
+	return max(j.src.revision, old) + max(*j.opts.Bump, kv.RestoreBumpMin), nil
+}
+
+// oldRevision returns the revision of the tenant that is replaced, or 0.
+func (j *restoreJob) oldRevision(ctx context.Context) (kv.Revision, error) {
 	if j.done.Created {
-		return j.src.revision + j.opts.Bump, nil
+		return 0, nil
 	}
 	var state wire.Followed
 	old, err := j.Node.Tenant(ctx, j.src.old.Shard)
@@ -108,14 +124,14 @@ func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
 		state.Revision, err = j.lostRevision(ctx)
 	}
 	switch {
-	case err != nil && j.opts.Bump == 0:
-		return 0, kv.Because(err, "the tenant's revision is unknown: %v. If its shard is lost, "+
-			"give a --bump-revision above all that its clients have seen", err)
+	case err != nil && !j.opts.Force:
+		return 0, kv.Because(err, "the tenant does not answer: %v. If its nodes are lost for good, "+
+			"give --bump-revision auto", err)
 	case state.Mode != wire.ModePrimary:
 		return 0, kv.Invalid("the tenant follows another cluster, or is fenced; promote or " +
 			"delete it first")
 	}
-	return max(j.src.revision, state.Revision) + max(j.opts.Bump, bumpMin), nil
+	return state.Revision, nil
 }
 
 // lostRevision returns the revision that a recovery has chosen above all of a lost tenant.
@@ -160,16 +176,5 @@ func (j *restoreJob) raiseRevision(ctx context.Context, _ kv.ShardID) error {
 		return err
 	}
 	j.done.Revision, j.done.Compacted = first, first
-	return backup.Persist(ctx, func() error { return bump(ctx, j.store, first) })
-}
-
-// bump raises the revision, and compacts all below. It is idempotent.
-func bump(ctx context.Context, store kv.Store, to kv.Revision) error {
-	if _, err := store.BumpRevision(ctx, to); err != nil {
-		return err
-	}
-	if _, err := store.Compact(ctx, to); !errors.Is(err, kv.ErrCompacted) {
-		return err
-	}
-	return nil
+	return backup.Persist(ctx, func() error { return kv.SkipTo(ctx, j.store, first) })
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -34,6 +35,8 @@ type Source struct {
 	former kv.TenantID
 	// file is a temporary snapshot in etcd's format.
 	file *os.File
+	// header is zero for a snapshot of etcd.
+	header backup.Header
 	// revision is that of the keys.
 	revision kv.Revision
 }
@@ -55,7 +58,7 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkFormer(ctx, src, from != ""); err != nil {
+	if err := s.checkOrigin(ctx, src, from != ""); err != nil {
 		src.Close()
 		return nil, err
 	}
@@ -63,24 +66,42 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 	return src, nil
 }
 
-// checkFormer keeps the file of a deleted tenant from replacing the keys of the next one of its
-// name, unless that is asked for. An empty one may have been created to take the file.
-func (s *Service) checkFormer(ctx context.Context, src *Source, asked bool) error {
+// checkOrigin keeps the file of another tenant of the same name, or of an unknown one, from
+// replacing a tenant's keys, unless that is asked for. An empty tenant may have been created to
+// take the file.
+func (s *Service) checkOrigin(ctx context.Context, src *Source, asked bool) error {
 	st, err := s.cfg.Node.Status(ctx)
-	old, saved := &src.old, &src.saved
-	if err != nil || saved.Cluster != st.Cluster || saved.Name != old.Name ||
-		saved.ID == old.Identity() {
+	if err != nil {
 		return err
 	}
-	if src.former = saved.ID; asked || old.Shard == 0 || old.Former == saved.ID {
+	old, saved := &src.old, &src.saved
+	isOfCluster := saved.Cluster == st.Cluster
+	if h := src.header.History; h != 0 {
+		isOfCluster = h == st.History.ID || h == st.History.Parent
+	}
+	var whose string
+	switch {
+	case saved.Name == "":
+		whose = "does not say whose keys it has"
+	case saved.Name != old.Name: // verify has accepted that
+		return nil
+	case !isOfCluster:
+		whose = fmt.Sprintf("has the keys of the tenant %q of another cluster", old.Name)
+	case saved.ID == old.Identity():
+		return nil
+	default:
+		src.former, asked = saved.ID, asked || old.Former == saved.ID
+		whose = fmt.Sprintf("has the keys of an earlier tenant %q, which was deleted", old.Name)
+	}
+	if asked || old.Shard == 0 {
 		return nil
 	}
 	first, err := s.cfg.Users.Hosting().FirstKey(ctx, old.Shard)
 	if err == nil && len(first.KVs) == 0 {
 		return nil
 	}
-	return kv.Invalid("%s has the keys of an earlier tenant %q, which was deleted; if they are "+
-		"to replace those of this one, give --from-tenant %[2]q", sourceName, old.Name)
+	return kv.Invalid("%s %s; if they are to replace those of this one, give --from-tenant %q",
+		sourceName, whose, cmp.Or(saved.Name, auth.DefaultTenant))
 }
 
 func (s *Service) tenant(ctx context.Context, name string) (auth.Tenant, error) {
@@ -111,6 +132,7 @@ func (s *Service) load(
 	case etcdfile.Begins(head):
 		_, err = io.Copy(file, in)
 	default:
+		src.header = backup.PeekHeader(in)
 		src.revision, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
 	}
 	if err == nil {

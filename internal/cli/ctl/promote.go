@@ -57,6 +57,8 @@ Run it again to see the outcome. (To promote a learner, see miruvor node promote
 		"the source is lost: give up its last writes, and make every\nwatcher list again")
 	flags.BoolVar(&c.request.Cancel, "cancel", false,
 		"call off a promotion that has not finished, and lift its fence")
+	flags.BoolVar(&c.request.StartOver, "start-over", false,
+		"do not promote: the source has another history, so save\nthe keys here to a file, and copy it")
 	flags.BoolVar(&c.request.Fence, "fence", false,
 		"after a promotion: fence the old source again,\nand let it become the standby")
 	flags.BoolVar(&c.request.SourceGone, "source-gone", false,
@@ -160,6 +162,8 @@ func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result)
 			strings.Join(r.FencedTenants, ", "))
 	}
 	switch {
+	case c.request.StartOver:
+		say("starting over: %s saves its keys to a file, and copies its source again", follower)
 	case r.State != kv.Primary && r.Revision == 0:
 		say("not promoted: %s is %s", follower, r.State)
 	case r.State != kv.Primary:

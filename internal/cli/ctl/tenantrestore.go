@@ -22,10 +22,11 @@ import (
 // restoreCommand is tenant restore or tenant rewind.
 type restoreCommand struct {
 	tenantCommand
-	yes, dryRun      bool
-	from, user, to   string
-	quotaBytes, bump int64
-	at               *term.At
+	yes, dryRun    bool
+	from, user, to string
+	quotaBytes     int64
+	bump           *term.Bump
+	at             *term.At
 }
 
 func newTenantRestore() *cobra.Command {
@@ -37,9 +38,10 @@ func newTenantRestore() *cobra.Command {
 backup of a tenant or a cluster, or a snapshot of etcd. It may also be -, or the bucket
 or folder of scheduled backups. From these, --at takes the keys of a time.
 
-A tenant that exists loses all its data, and keeps its users and limits. Its revision
-grows by 10 million and is compacted, so that clients list again. A new tenant continues
-at the backup's revision, and gets a user as with miruvor tenant create.
+A tenant that exists loses all its data, and keeps its users and limits. A new one gets
+a user as with miruvor tenant create. The revision is raised above all that clients can
+have seen, and compacted, so that they list again. With --bump-revision 0, a new tenant
+keeps the revisions of the file, and the history of a snapshot of etcd.
 
 If the command is interrupted, the tenant has the old data or the new. Run it again.`,
 		Example: `  miruvor backup shop.backup --tenant shop
@@ -54,7 +56,7 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 	flags.StringVar(&c.from, "from-tenant", "", "`name` of the tenant in FILE, or \"default\"")
 	flags.StringVar(&c.user, "for", "", "give the tenant to this existing `user`")
 	term.AddSize(flags, &c.quotaBytes, "quota", 0, "new limit for keys and values")
-	flags.Int64Var(&c.bump, "bump-revision", 0, "skip this many revisions, and compact")
+	c.bump = term.AddBump(cmd)
 	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
 	flags.BoolVar(&c.dryRun, "dry-run", false, dryRunUsage)
 	c.at = term.AddAt(cmd, "keys as of this time")
@@ -63,9 +65,6 @@ If the command is interrupted, the tenant has the old data or the new. Run it ag
 }
 
 func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
-	if c.bump < 0 {
-		return term.Usagef("--bump-revision is %d, it must not be negative", c.bump)
-	}
 	in, err := c.openConfirmed(cmd, args[0], args[1])
 	if err != nil {
 		return err
@@ -76,8 +75,10 @@ func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
 	}
 	job := httpclient.TenantJob(args[0], "restore", url.Values{
 		"from_tenant": {c.from}, "quota_bytes": {strconv.FormatInt(c.quotaBytes, 10)},
-		"bump_revision": {strconv.FormatInt(c.bump, 10)},
 	})
+	if cmd.Flags().Changed("bump-revision") {
+		job.Query.Set("bump_revision", c.bump.String())
+	}
 	if c.user != "" {
 		job.Query.Set("user", c.user)
 	}
@@ -112,8 +113,8 @@ func newTenantRewind() *cobra.Command {
 		Use:   "rewind NAME --revision REVISION | --at TIME",
 		Short: "Return a tenant to an earlier revision or time",
 		Long: `Give a tenant the keys that it had earlier, as far back as its last compaction.
-All later writes are lost; miruvor backup --tenant saves them first. The revision grows
-by 10 million and is compacted, so that clients list again.`,
+All later writes are lost; miruvor backup --tenant saves them first. The revision is
+raised and compacted, so that clients list again.`,
 		Example: `  miruvor tenant rewind shop --revision 81233
   miruvor tenant rewind kube1 --at '3 minutes ago'`,
 		RunE: c.rewind,
@@ -189,10 +190,6 @@ func (c *restoreCommand) run(cmd *cobra.Command, job httpclient.Job, fields ...t
 	err = client.Run(cmd.Context(), job, &t)
 	if line.Clear(); err != nil {
 		return term.Ended(cmd.Context(), err)
-	}
-	if t.Nameless && !t.Created {
-		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: the file does not say whose keys it "+
-			"has; check that they are this tenant's")
 	}
 	if c.output.Value == term.OutputJSON {
 		return term.PrintJSON(cmd.OutOrStdout(), t)

@@ -1,15 +1,15 @@
 package offline
 
 import (
-	"context"
 	"fmt"
-	"net/url"
-	"path/filepath"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
@@ -30,7 +30,7 @@ every byte and prints a summary. Of a journal, it tells which changes of tenants
 Nothing is changed. The exit code is 1 if there is a problem.`,
 		Example: `  miruvor check miruvor-data/n1
   miruvor check miruvor-monday.backup
-  miruvor check file:///mnt/backups    # the newest backup in a folder
+  miruvor check /mnt/backups           # the newest backup in a folder
   gunzip -c monday.backup.gz | miruvor check -`,
 		GroupID: term.GroupServer,
 		Args:    cobra.ExactArgs(1),
@@ -53,14 +53,14 @@ type problemJSON struct {
 }
 
 func (c *checkCommand) run(cmd *cobra.Command, args []string) error {
-	if isBackup(args[0]) {
+	if isBackup(args[0]) || hasOnlyBackups(args[0]) {
 		return checkBackup(cmd, c.output, args[0])
 	}
 	report, end := term.MeterOfBytes(cmd.ErrOrStderr())
 	found, err := repair.Check(args[0], report)
 	end()
 	if err != nil {
-		return withBackupHint(cmd.Context(), args[0], err)
+		return err
 	}
 	list := []problemJSON{}
 	for _, problem := range found {
@@ -78,18 +78,14 @@ func (c *checkCommand) run(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s has %d problems", args[0], len(list))
 }
 
-// withBackupHint adds to the error of a directory how to check the backups in it, if it has any.
-func withBackupHint(ctx context.Context, dir string, err error) error {
-	path, _ := filepath.Abs(dir) // without it, New fails
-	address := (&url.URL{Scheme: "file", Path: path}).String()
-	folder, failed := archive.New(address)
-	if failed != nil {
-		return err
+// hasOnlyBackups reports whether a folder has scheduled backups, and is no data directory.
+func hasOnlyBackups(dir string) bool {
+	entries, _ := os.ReadDir(dir) // the check of the directory reports the error
+	has := func(matches func(name string) bool) bool {
+		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return matches(e.Name()) })
 	}
-	if files, _ := folder.List(ctx); len(files) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w; for the newest backup in it, check %s", err, address)
+	return has(archive.IsName) &&
+		!has(func(name string) bool { return name == datadir.DescriptionFile })
 }
 
 func (c *checkCommand) print(cmd *cobra.Command, dir string, list []problemJSON) error {

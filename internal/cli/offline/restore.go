@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,7 +17,6 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
-	"github.com/miruvor/miruvor/internal/notation"
 )
 
 const restoreText = `Create a node's data directory from a backup of Miruvor, or from a
@@ -39,48 +38,34 @@ again. Users and roles come along, with their passwords, and authentication is e
 it was. With --without-users everybody may do everything until it is enabled again, and a
 cluster with tenants serves no keys until then. For a lost password, see miruvor reset-root.
 
-Tenants come along too, and --bump-revision applies to each. With --at they are as of that
-time, and with --revision as of the last time at which the keys outside them had it. Each
-tenant that is not is named. For one tenant, see miruvor tenant restore.
+Tenants come along too. With --at they are as of that time, and with --revision as of the
+last time at which the keys outside them had it. Each tenant that is not is named. For one
+tenant, see miruvor tenant restore.
 
-A snapshot of etcd brings its history, so watches go on where they were. After a backup
-of Miruvor, earlier revisions count as compacted.
+At its first start the cluster raises its revisions above all that clients of the old one
+can have seen, and compacts the rest, so that watchers list again. To take over from an
+etcd that has stopped with its snapshot, give --bump-revision 0: its revisions and history
+stay, and watches go on where they were.
 
-Clients of the old cluster may have seen revisions after the backup: --bump-revision
-starts the new cluster above them, and all below count as compacted. auto is 100000000000,
-which also covers 20 recoveries since the backup. If the old cluster was itself restored
-after this backup was made, give twice the bump of that restore.
+--read-only is for a drill, or to look at old keys. It keeps the revisions and the history.
+The node then runs alone and refuses writes. It ignores the settings that would reach
+other nodes, a cluster to follow, or the place of the backups.
 
 All settings of miruvor start are accepted, from flags, environment and file, so that
 you can give the same ones; only those below have an effect.`
 
 type restoreCommand struct {
 	settings *settings.Node
-	bump     bumpFlag
+	bump     *term.Bump
 	revision int64
 	at       *term.At
 	// withoutUsers leaves out the users and roles.
 	withoutUsers bool
 	ifEmpty      bool
+	readOnly     bool
 	output       *term.Choice
 	// coverage is set by open.
 	coverage backup.Coverage
-}
-
-// bumpFlag is a number of revisions, or auto.
-type bumpFlag int64
-
-func (b *bumpFlag) Type() string   { return "int|auto" }
-func (b *bumpFlag) String() string { return strconv.FormatInt(int64(*b), 10) }
-
-func (b *bumpFlag) Set(text string) error {
-	if text == "auto" {
-		*b = bumpFlag(repair.BumpAuto)
-		return nil
-	}
-	n, err := notation.Whole(text)
-	*b = bumpFlag(n)
-	return err
 }
 
 func newRestore() *cobra.Command {
@@ -93,7 +78,8 @@ func newRestore() *cobra.Command {
 		Example: `  miruvor restore miruvor.backup
   miruvor restore miruvor.backup --name n1 --data /var/lib/miruvor --initial-shards 8 \
     --initial-cluster n1=10.0.0.1:2380,n2=10.0.0.2:2380,n3=10.0.0.3:2380
-  miruvor restore miruvor.backup --config /etc/miruvor.yaml --bump-revision auto
+  miruvor restore miruvor.backup --config /etc/miruvor.yaml
+  miruvor restore miruvor.backup --data drill --read-only
   miruvor restore etcd-snapshot.db --data /var/lib/miruvor
   miruvor restore s3://bucket/prefix --config /etc/miruvor.yaml
   miruvor restore s3://bucket/prefix --at '2026-05-17 14:30'
@@ -104,9 +90,9 @@ func newRestore() *cobra.Command {
 	r.settings = settings.AddNode(cmd)
 	cmd.Flags().Int64Var(&r.revision, "revision", 0, "keys as of this revision")
 	r.at = term.AddAt(cmd, "keys as of this time")
-	cmd.Flags().Var(&r.bump, "bump-revision",
-		"how far the new cluster's first revision is above the\nbackup's "+
-			"(1 at least, unless that is of etcd)")
+	r.bump = term.AddBump(cmd)
+	cmd.Flags().BoolVar(&r.readOnly, "read-only", false,
+		"keep the revisions and the history, run alone, and\nrefuse writes")
 	cmd.Flags().BoolVar(&r.withoutUsers, "without-users", false,
 		"leave out users and roles: everybody may do everything;\nthe same for all nodes")
 	cmd.Flags().BoolVar(&r.ifEmpty, "if-empty", false,
@@ -125,15 +111,16 @@ var restoreFlags = []string{
 	"at", "revision",
 	"name", "data", "initial-cluster", "initial-cluster-token", "initial-shards", "split-at",
 	"replicas", "storage-engine", "config", "bump-revision", "without-users",
-	"if-empty", decryptFlag, "output", "help",
+	"read-only", "if-empty", decryptFlag, "output", "help",
 }
 
 func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 	err := r.settings.Load(os.Environ())
 	r.settings.Config.BackupTo = "" // a restore may run without the variables of the node
+	r.settings.Config.ReadOnly = r.readOnly
 	config, err2 := r.settings.Config.Resolve()
-	if r.bump < 0 {
-		err = errors.Join(err, fmt.Errorf("--bump-revision is %d, it must not be negative", r.bump))
+	if r.readOnly && cmd.Flags().Changed("bump-revision") {
+		err = errors.Join(err, errors.New("--read-only keeps the revisions, and takes no bump"))
 	}
 	if err := errors.Join(err, err2); err != nil {
 		return term.Usage(err)
@@ -159,13 +146,17 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	defer in.Close()
 	made, err := Restore(cmd, config.Node, in, repair.Backup{
-		Bump: kv.Revision(r.bump), WithoutUsers: r.withoutUsers, Alone: alone,
+		Bump: r.bump.Revisions, Raise: r.raises(), ReadOnly: r.readOnly,
+		WithoutUsers: r.withoutUsers, Alone: alone,
 	})
 	if err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
 	return r.print(cmd, &config.Node, in.Label(args[0]), &made)
 }
+
+// raises reports whether the cluster is to choose its first revision by itself.
+func (r *restoreCommand) raises() bool { return !r.bump.IsExact && !r.readOnly }
 
 // Restore creates the directory of c from in, with the options in from, and shows its progress.
 func Restore(
@@ -192,8 +183,9 @@ func Restore(
 
 // restoredJSON is the JSON form of a restore's result.
 type restoredJSON struct {
-	Name    string       `json:"name"`
-	Data    string       `json:"data"`
+	Name string `json:"name"`
+	Data string `json:"data"`
+	// First and Compacted are the least, if the cluster raises its revisions at its first start.
 	First   kv.Revision  `json:"first_revision"`
 	Cluster kv.ClusterID `json:"cluster_id,string"`
 	Token   string       `json:"token"`
@@ -214,6 +206,13 @@ func (r *restoreCommand) print(
 	if r.withoutUsers {
 		users, enabled = 0, false
 	}
+	begins := fmt.Sprintf("at %d", int64(made.First))
+	history := fmt.Sprintf("from revision %d on", int64(max(made.Compacted, 1)))
+	if r.raises() {
+		made.First = kv.RevisionAfter(made.Revision, made.Time, time.Now())
+		made.Compacted = made.First
+		begins, history = "above all that clients have seen", "compacted, so watchers list again"
+	}
 	if r.output.Value == term.OutputJSON {
 		return term.PrintJSON(out, restoredJSON{
 			c.Name, c.Dir, made.First, made.Cluster, made.Token, made.Compacted, users, b,
@@ -226,9 +225,9 @@ func (r *restoreCommand) print(
 		{"keys", b.Keys},
 		{"leases", b.Leases},
 		{"users", describeUsers(users, enabled)},
-		{"revision", fmt.Sprintf("%d in the backup, the cluster begins at %d",
-			int64(b.Revision), int64(made.First))},
-		{"history", fmt.Sprintf("from revision %d on", int64(max(made.Compacted, 1)))},
+		{"revision", fmt.Sprintf("%d in the backup, the cluster begins %s", int64(b.Revision),
+			begins)},
+		{"history", history},
 		{"sha256", b.SHA256},
 		{"cluster", made.Cluster},
 		{"token", made.Token},

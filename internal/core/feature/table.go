@@ -59,6 +59,7 @@ const (
 	PreparedValues
 
 	SignOuts
+	Histories
 
 	count
 )
@@ -182,5 +183,9 @@ var table = [count]row{
 
 	SignOuts: {
 		name: "signing out", level: Level050, needs: Members, refusal: "a token can be signed out",
+	},
+	Histories: {
+		name: "a restore that raises the revisions, or names its parent", level: Level050,
+		needs: Members, barsDowngrade: true, format: 6,
 	},
 }

@@ -56,6 +56,8 @@ type Shard struct {
 	Capacity int64 `json:",omitempty"`
 	// Retired is set for the system shard.
 	Retired Retired `json:",omitempty"`
+	// Restored is set for the system shard of a cluster that has begun with a backup.
+	Restored *Restored `json:",omitempty"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`
 }

@@ -65,6 +65,9 @@ const (
 	idsSkipped = 1 << 20
 )
 
+// Count returns how many recoveries a cluster has had, by the versions that its map has skipped.
+func Count(m *placement.Map) uint64 { return m.Version() / idsSkipped }
+
 // ErrNoSystemShard refuses a recovery that would lose all users and leases.
 var ErrNoSystemShard = kv.Invalid("there is no replica of the system shard (shard 0), which has " +
 	"the users and the leases: recover with a node that has one, or restore a backup")

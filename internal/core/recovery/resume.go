@@ -54,9 +54,7 @@ func ResumedMap(r *Report, newest *placement.Map) (placement.Map, []string, erro
 		}
 	}
 	skipped := *newest
-	if !newest.IsFirst() || fence != 0 { // the first change of the map bars a downgrade
-		skipped.System.Epoch += idsSkipped
-	}
+	skipped.System.Epoch += idsSkipped
 	next, err := tenancy.Recover()(&skipped)
 	return next, Warnings(newest, fence), err
 }

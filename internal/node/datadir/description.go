@@ -56,6 +56,8 @@ type Restored struct {
 	// keys.
 	Checksum string      `json:"checksum"`
 	Revision kv.Revision `json:"revision"`
+	// ReadOnly is true if the backup was restored only to be read.
+	ReadOnly bool `json:"read_only,omitempty"`
 	// Finished is true if the restore is complete.
 	Finished bool `json:"finished"`
 }
@@ -247,6 +249,12 @@ func FormerNames(dir string) []string {
 		return nil
 	}
 	return []string{desc.Name, desc.FirstName()}
+}
+
+// IsReadOnly reports whether a directory was restored only to be read.
+func IsReadOnly(dir string) bool {
+	desc, _ := ReadDescription(vfs.Default, dir) // a start reports the error
+	return desc != nil && desc.Restored != nil && desc.Restored.ReadOnly
 }
 
 // FirstName returns the name with which the directory was created, or the present one if that

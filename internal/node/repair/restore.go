@@ -32,6 +32,11 @@ type Backup struct {
 	// seen since the backup. 0 is the least possible: 1 for a backup of Miruvor, and 0
 	// for a snapshot of etcd, which keeps its history. It applies to each tenant.
 	Bump kv.Revision
+	// Raise, in place of Bump, lets the cluster choose its revisions at its first start, above all
+	// that clients can have seen: see placement.Raise.
+	Raise bool
+	// ReadOnly is datadir.Restored.ReadOnly.
+	ReadOnly bool
 	// WithoutUsers leaves out the users and roles, so everybody may do everything.
 	WithoutUsers bool
 	// Plain makes a cluster without tenants. If the backup has any, Tenant names the one whose keys
@@ -54,7 +59,7 @@ type Backup struct {
 type Restoration struct {
 	// Summary describes the file, with all its users.
 	backup.Summary
-	// First is the cluster's first revision. Compacted is the oldest one that can be
+	// First is the cluster's first revision, before any raise. Compacted is the oldest one that can be
 	// read, 0 if all can.
 	First, Compacted kv.Revision
 	// Cluster is the new cluster's ID, and Token its token, which a node needs if it
@@ -107,12 +112,6 @@ func Restore(to Target, from Backup) (Restoration, error) {
 // FirstRevisionMax leaves a cluster enough revisions for its writes. It is far above kv.BumpMax, so
 // that no bump keeps a later backup from being restored.
 const FirstRevisionMax = kv.RevisionMax / 4 * 3
-
-// BumpAuto is a Backup.Bump that covers 20 recoveries since the backup, and 14 billion revisions
-// beside them. It is fixed, because nodes that restore separately must get the same first revision.
-// It is far below recovery.RevisionsUnknown, the lead that a tenant may have when it is moved to
-// another cluster. The Helm chart has the same number.
-const BumpAuto kv.Revision = 100_000_000_000
 
 // checkRestoreTarget refuses a directory with anything in it but an unfinished restore.
 func checkRestoreTarget(d *datadir.Dir) error {
@@ -169,13 +168,13 @@ func (r *restorer) run() (err error) {
 func (r *restorer) description() datadir.Description {
 	d := r.to.Dir.Desc
 	d.Cluster = r.result.Cluster
-	d.Format = max(d.Format, r.main.format)
+	d.Format = max(d.Format, r.main.format, r.to.Shards.System.Format)
 	for _, t := range r.tenants {
 		d.Format = max(d.Format, t.format, feature.Tenants.Format())
 	}
 	d.Restored = &datadir.Restored{
 		Token: r.result.Token, Checksum: hex.EncodeToString(r.result.Checksum[:]),
-		Revision: r.result.Revision,
+		Revision: r.result.Revision, ReadOnly: r.from.ReadOnly,
 	}
 	return d
 }

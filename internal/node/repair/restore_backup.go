@@ -106,7 +106,24 @@ func (r *restorer) chooseIdentity(sum backup.Summary) error {
 	}
 	r.result = Restoration{Summary: sum, First: first}
 	r.result.Cluster, r.result.Token = r.to.Cluster(sum.Checksum, first)
+	r.describeInMap(&sum)
 	return nil
+}
+
+// describeInMap tells all nodes, also later ones, which history the cluster continues, and whether
+// it has to raise its revisions.
+func (r *restorer) describeInMap(h *backup.Summary) {
+	restored := &placement.Restored{}
+	if h.History != 0 && h.Owner == nil && !r.from.Plain { // one tenant continues no cluster
+		restored.History = kv.History{ID: h.History}.Child(h.Revision, h.Time)
+	}
+	if r.from.Raise {
+		restored.Raise = &placement.Raise{Taken: h.Time}
+	}
+	if system := &r.to.Shards.System; *restored != (placement.Restored{}) || r.from.ReadOnly {
+		// The first version is the one that nodes derive from their settings.
+		system.Epoch, system.Restored, system.Format = 2, restored, feature.Histories.Format()
+	}
 }
 
 // read reads the whole file; half is 0 the first time, 1 the second.
@@ -202,7 +219,7 @@ func (r *restorer) write(e engine.Engine) error {
 	if err := r.batch.Commit(); err != nil {
 		return err
 	}
-	if len(r.tenants) > 0 { // a node without the system shard needs the map too
+	if !r.to.Shards.IsFirst() { // a node without the system shard needs the map too
 		return lifecycle.KeepMap(e, &r.to.Shards)
 	}
 	return e.Flush()

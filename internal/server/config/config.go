@@ -41,6 +41,9 @@ type Config struct {
 	// instead of an error.
 	AsEtcd bool
 
+	// ReadOnly is set for a restore that is only to be read. Its directory sets it from then on.
+	ReadOnly bool
+
 	Name string
 	// Unnamed is true if the user has not chosen Name.
 	Unnamed bool

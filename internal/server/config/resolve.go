@@ -52,6 +52,8 @@ type Resolved struct {
 	MustDiscover bool
 	// Source is the cluster to follow.
 	Source etcdclient.Options
+	// ReadOnly means that the node refuses writes.
+	ReadOnly bool
 	// Warnings are for the log.
 	Warnings []string
 }
@@ -90,6 +92,7 @@ func (r *resolver) unwiseIf(unwise bool, format string, args ...any) {
 // errors, it returns all of them, with an incomplete result.
 func (c Config) Resolve() (*Resolved, error) {
 	c.Dir = cmp.Or(c.Dir, filepath.Join(DataRoot, c.Name))
+	c.isolateReadOnly()
 	r := &resolver{Config: c}
 	if c.AsEtcd {
 		r.fitBounds()
@@ -102,7 +105,7 @@ func (c Config) Resolve() (*Resolved, error) {
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
 		AuditLog: c.AuditLog, GRPC: c.grpc(), StrictReconfig: c.StrictReconfig,
 		ProgressInterval: c.WatchProgressInterval, Meter: r.meter(), Tracing: r.tracing(),
-		LearnersMax: c.LearnersMax, NoGateway: c.NoGateway,
+		LearnersMax: c.LearnersMax, NoGateway: c.NoGateway, ReadOnly: c.ReadOnly,
 	}
 	if c.AsEtcd {
 		r.resolveAsEtcd(out)
@@ -169,6 +172,9 @@ func (r *resolver) autoCompaction() control.AutoCompaction {
 	}
 	r.refuseIf(err != nil, "--auto-compaction-retention is %q, it must be an age like 30m or 7d, "+
 		"or a number of hours", text)
+	if r.BackupHistory && r.BackupTo != "" && age > 0 { // or the saved changes would have gaps
+		age = max(age, 2*r.BackupEvery)
+	}
 	return control.AutoCompaction{Retention: age}
 }
 

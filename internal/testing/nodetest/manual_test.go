@@ -89,7 +89,7 @@ func (r runbook) follow(t *testing.T) {
 
 func TestRunbooksAreAllTested(t *testing.T) {
 	for _, page := range []string{
-		"restore.md", "recover.md", "replace.md", "upgrade.md", "move-in.md",
+		"restore.md", "recover.md", "replace.md", "upgrade.md", "move-in.md", "drill.md",
 	} {
 		for name := range readBlocks(t, page) {
 			if !slices.ContainsFunc(runbooks, func(r runbook) bool { return r.section == name }) {

@@ -28,6 +28,7 @@ var runbooks = []runbook{
 	{"recover shards", "recover.md: Recover some shards", recoverShards},
 	{"restore", restoreSection, restoreAll},
 	{"restore grown", "restore.md: Restore a cluster that has grown", restoreGrown},
+	{"drill", "drill.md: Run a restore drill", drill},
 	{"replace disk", "replace.md: Replace a disk or a machine", replaceDisk},
 	{"replace node", "replace.md: Replace a node under a new name", replaceNode},
 	{"move in", "move-in.md: Move in without stopping", moveIn},
@@ -151,6 +152,32 @@ func restoreGrown(t *testing.T, doc *section) {
 	doc.next(s.machines[1:]...)
 	doc.next(s.machines[1:]...)
 	s.expectOneCluster(s.machines...)
+}
+
+// drill has production's settings left in, and must change neither that nor its backups.
+func drill(t *testing.T, doc *section) {
+	s := newSite(t, 4)
+	production, spare := s.machines[:3], s.machines[3]
+	s.found(3, "")
+	s.backUp()
+	s.acknowledged["after"] = "backup"
+	for _, key := range []string{"name", "initial-cluster"} {
+		spare.set(key + ": " + production[0].settings[key])
+	}
+	spare.set(existing + "\nfollow: 10.0.0.1:2379\nbackup-to: /etc")
+	doc.next(spare)
+	doc.next(spare)
+	if out := spare.run("miruvor get a0"); !strings.Contains(out, "n1") {
+		t.Errorf("the drill has %q", out)
+	}
+	if out, err := spare.shell("miruvor del a0"); err == nil || !strings.Contains(out, "read-only") {
+		t.Errorf("a delete in the drill: %s", out)
+	}
+	doc.next(spare)
+	if out := spare.run("ls /etc"); strings.Contains(out, ".backup") {
+		t.Errorf("the drill has made backups: %s", out)
+	}
+	s.expectOneCluster(production...)
 }
 
 // moveIn has a Miruvor in etcd's place. clients/etcd moves from a real one.

@@ -167,7 +167,7 @@ spec:
             {{- if $restoreKey }}
             - --decrypt-with=/etc/miruvor-restore/backup.key
             {{- end }}
-            - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default 100000000000) }}
+            - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default "auto") }}
             {{- include "miruvor.args" . | nindent 12 }}
           env: {{- include "miruvor.env" . | nindent 12 }}
           {{- with .Values.backup }}{{ with .secret }}
