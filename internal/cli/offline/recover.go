@@ -18,8 +18,8 @@ const recoverText = `Recover from the permanent loss of a quorum, with the data 
 
 This is the last resort: writes that only the lost nodes had are gone, and nobody can tell which.
 Stop all survivors, write a report on each, make one plan from all reports, apply it on each, and
-start them. Then add new nodes, and restart clients that watch or hold locks. Never start a lost
-node with its old directory. If a command is interrupted, run it again.
+start them. Then add new nodes, and restart clients that hold locks. Never start a lost node
+with its old directory. If a command is interrupted, run it again.
 
 Given only a directory, recover uses that node alone. Without --accept-data-loss it shows what the
 node has. With it, the node becomes a new cluster of its own, and the file DIVERGED is deleted.

@@ -58,8 +58,19 @@ type Shard struct {
 	Retired Retired `json:",omitempty"`
 	// Restored is set for the system shard of a cluster that has begun with a backup.
 	Restored *Restored `json:",omitempty"`
+	// Gap is set for the system shard, and for a tenant, after a recovery that may have lost writes.
+	Gap Gap `json:",omitzero"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`
+}
+
+// Gap has the revisions whose writes a recovery may have lost: those above After, and below Until.
+type Gap struct{ After, Until kv.Revision }
+
+// Hides reports whether a client that resumes a watch at a revision may have seen a lost write.
+// current is the store's revision, which is below the gap once it has copied another cluster.
+func (g Gap) Hides(from, current kv.Revision) bool {
+	return g.After+1 < from && from < g.Until && g.Until <= current
 }
 
 // Map says where every key lives. Shards are sorted by range and leave no gap; the

@@ -115,7 +115,11 @@ func (m *Map) Of(tenant kv.ShardID) *Map {
 	if tenant == kv.DefaultTenant {
 		return m
 	}
-	return &Map{System: Shard{Epoch: m.Version()}, Shards: []Shard{{ID: tenant}}}
+	system := Shard{Epoch: m.Version()}
+	if entry := m.Shard(tenant); entry != nil {
+		system.Gap = entry.Gap
+	}
+	return &Map{System: system, Shards: []Shard{{ID: tenant}}}
 }
 
 // HasRemoved reports whether a tenant was removed. One that the map just lacks may be newer.

@@ -130,8 +130,26 @@ func plan(reports []*Report, old *placement.Map) (*Plan, error) {
 	}
 	slices.SortFunc(p.Shards[1:], func(a, b Shard) int { return bytes.Compare(a.Start, b.Start) })
 	p.buildMap()
+	p.markGap(sources)
 	p.addTenants(sources)
 	return &p.Plan, p.Map.Validate()
+}
+
+// markGap records from which revision on the default tenant may have lost writes.
+func (p *planner) markGap(sources map[kv.ShardID]*source) {
+	gap := placement.Gap{After: p.Revision, Until: p.Revision}
+	for _, s := range p.Shards[1:] {
+		switch source := sources[s.Source]; {
+		case s.State == Complete:
+		case s.State == Empty || source == nil:
+			gap.After = 0
+		default:
+			gap.After = min(gap.After, source.Revision)
+		}
+	}
+	if gap.After < gap.Until {
+		p.Map.System.Gap = gap
+	}
 }
 
 func newPlanner(reports []*Report, old *placement.Map) *planner {

@@ -61,6 +61,7 @@ func (p *planner) addTenant(entry placement.Shard, s *source) {
 		shard.Revision = p.Revision + RevisionsUnknown
 	} else if s.state != Complete {
 		shard.Revision = s.Revision + RevisionsSkipped
+		entry.Gap = placement.Gap{After: s.Revision, Until: shard.Revision}
 	}
 	entry.Nodes, entry.Tenant = p.place(&shard.Descriptor, entry.Nodes), entry.Tenant.Recovered()
 	if s.state == Empty {

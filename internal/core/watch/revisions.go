@@ -161,12 +161,15 @@ func (h *Hub) serveWaiters(o *tenant, asked revisionWaiters, current kv.Revision
 // that needs compacted events: a replica that lags may not know of the compaction.
 func (h *Hub) start(w *watch, current kv.Revision) {
 	w.syncedAt = current
-	switch {
+	switch gap := w.stream.tenant.shards.System.Gap; {
 	case !w.begun && w.req.From == 0:
 		w.pos = current
 		h.reportBegun(w.stream.id, w.id, nil)
 	case w.pos+1 < w.stream.tenant.floor:
 		h.endCompacted(w, w.stream.tenant.floor)
+		return
+	case !w.begun && gap.Hides(w.req.From, current): // only this makes etcd's clients list again
+		h.endCompacted(w, gap.Until)
 		return
 	}
 	isNew := !w.begun

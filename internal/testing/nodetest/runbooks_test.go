@@ -1,10 +1,12 @@
 package nodetest
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
@@ -70,9 +72,27 @@ func (s *site) recoverWithout(doc *section, survivors, lost []*machine) {
 func recoverTwoOfThree(t *testing.T, doc *section) {
 	s := newSite(t, 3)
 	s.found(3, "")
+	n1 := s.machines[0]
+	kept := n1.put("kept", "by all")
+	s.expectOneCluster(n1)
+	n1.Kill()
+	lost := s.machines[1].put("lost", "with n2 and n3")
+	delete(s.acknowledged, "lost")
 	s.lose(s.machines[1:]...)
-	s.machines[0].Kill()
 	s.recoverWithout(doc, s.machines[:1], s.machines[1:])
+	for from, want := range map[kv.Revision]bool{kept: false, lost + 1: true} {
+		stream, err := n1.client.Watch(t.Context())
+		s.must(err)
+		_, err = stream.Add(kv.WatchRequest{From: from})
+		var first kv.WatchResponse
+		if err == nil {
+			first, err = stream.Next(t.Context())
+		}
+		if ended := errors.Is(err, kv.ErrCompacted) || first.Compacted != 0; ended != want {
+			t.Errorf("a watch from %v, after the loss of %v, gets %+v: %v", from, lost, first, err)
+		}
+		stream.Close()
+	}
 }
 
 func recoverThreeOfFive(t *testing.T, doc *section) {
