@@ -3,7 +3,7 @@
 # Nodes on one machine, for trials and tests. Clients: localhost:2379, 22379, 32379 and so on.
 name: miruvor
 x-node: &node
-  image: miruvor:${MIRUVOR_VERSION:-0.4.0-dev}
+  image: miruvor:${MIRUVOR_VERSION:-0.5.0-dev}
   restart: unless-stopped
   stop_grace_period: 60s
   read_only: true

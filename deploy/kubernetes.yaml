@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
 spec:
   podSelector:
     matchLabels:
@@ -39,9 +39,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
 spec:
   maxUnavailable: 1
   selector:
@@ -57,9 +57,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
 data:
   state: new
 ---
@@ -72,9 +72,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
 spec:
   type: ClusterIP
   selector:
@@ -94,9 +94,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
     app.kubernetes.io/component: peers
 spec:
   clusterIP: None
@@ -123,9 +123,9 @@ metadata:
   labels:
     app.kubernetes.io/name: miruvor
     app.kubernetes.io/instance: miruvor
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: "miruvor-0.4.0-dev"
+    helm.sh/chart: "miruvor-0.5.0-dev"
 spec:
   serviceName: miruvor-peers
   replicas: 3
@@ -170,7 +170,7 @@ spec:
               app.kubernetes.io/instance: miruvor
       containers:
         - name: miruvor
-          image: "miruvor:0.4.0-dev"
+          image: "miruvor:0.5.0-dev"
           imagePullPolicy: IfNotPresent
           args:
             - start

@@ -6,7 +6,7 @@ import (
 )
 
 // Release is the version of this source.
-const Release = "0.4.0-dev"
+const Release = "0.5.0-dev"
 
 // Version returns the release, and the commit if the binary was built from one.
 func Version() string {
