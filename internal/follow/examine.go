@@ -118,8 +118,8 @@ func (l link) recordDifference(ctx context.Context, keys kv.Range, at kv.Revisio
 	if _, err = l.store.write(ctx, next); errors.Is(err, errSuperseded) { // by a new session
 		return l.recordDifference(ctx, keys, at)
 	}
-	return cmp.Or(err, kv.Invalid("the keys in %v differ from the source's at revision %d. %s", keys,
-		int64(at), l.store.adviceOnOtherHistory()))
+	return cmp.Or(err, kv.Invalid("the keys in %v differ from the source's at revision %d. %s",
+		keys, int64(at), l.store.adviceOnOtherHistory()))
 }
 
 // addPage compares the keys from start on, and returns the start of the next page, or nil. With

@@ -32,9 +32,6 @@ func TestMeeting(t *testing.T) {
 	lifted := &record{Lifted: []fenceID{b}}
 	drill, old := second, primary(a, 0, terms{b: 0})
 	drill.SourceGone = true
-	forced, recovered, reader := second, primary(d, 0, nil), primary(d, 0, nil)
-	forced.Forced, forced.Forsook = true, 7
-	recovered.History, reader.History = kv.History{Parent: 7}, kv.History{Parent: 7, LeftAt: 9}
 	liftedByOld := &record{Epoch: 3}
 	new(Store).inferMissing(liftedByOld)
 	for want, meetings := range map[decision]map[string]meeting{
@@ -46,7 +43,6 @@ func TestMeeting(t *testing.T) {
 			"asked after a drill": {own: first, other: drill, isAsked: true},
 			"successor of 0.3.0":  {own: old, other: primary(b, 1, terms{a: 0, b: 0})},
 			"lifted long ago":     {own: first, other: second, record: liftedByOld},
-			"recovered":           {own: recovered, other: forced, isAsked: true},
 		},
 		decideFence: {
 			"restored":            {own: second, other: restored},
@@ -82,7 +78,6 @@ func TestMeeting(t *testing.T) {
 		},
 		decideRefuse: {
 			"predecessor": {own: back, other: second, isAsked: true},
-			"restored":    {own: reader, other: forced, isAsked: true},
 		},
 	} {
 		for name, m := range meetings {
@@ -90,6 +85,23 @@ func TestMeeting(t *testing.T) {
 			if got := m.decide(); got != want {
 				t.Errorf("%s: decision %d, want %d", name, got, want)
 			}
+		}
+	}
+}
+
+// A restored cluster may be a drill whose settings were left in.
+func TestRecoveredSourceFollowsAndRestoredDoesNot(t *testing.T) {
+	forced := primary(2, 1, terms{1: 0})
+	forced.Forced, forced.Forsook = true, 7
+	for history, want := range map[kv.History]decision{
+		{Parent: 7}:            decideFollow,
+		{Parent: 8}:            decideRefuse,
+		{Parent: 7, LeftAt: 9}: decideRefuse,
+	} {
+		m := meeting{record: &record{}, own: primary(4, 0, nil), other: forced, isAsked: true}
+		m.own.History = history
+		if got := m.decide(); got != want {
+			t.Errorf("%+v: decision %d, want %d", history, got, want)
 		}
 	}
 }

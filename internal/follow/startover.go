@@ -72,9 +72,9 @@ func (s *session) keepKeys(ctx context.Context, cause error) error {
 }
 
 func (s *Store) adviceOnOtherHistory() string {
-	return fmt.Sprintf("This %s keeps its keys. To serve them, stop the source and run %s --force. "+
-		"To save them to a file and copy the source, run %[2]s --start-over", s.noun(),
-		s.promoteCommand())
+	return fmt.Sprintf("This %s keeps its keys. To serve them, stop the source and run %s "+
+		"--force. To save them to a file and copy the source, run %[2]s --start-over",
+		s.noun(), s.promoteCommand())
 }
 
 // askToStartOver lets a follower, and its tenants, give up their keys for the source's.

@@ -101,7 +101,8 @@ func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
 			must(a.start().Compact(t.Context(), a.put("other", "other", "other")))
 			b.awaitObstacle("promote --start-over")
 			got := must(b.Range(t.Context(), kv.RangeRequest{Serializable: true})).KVs
-			if _, err := b.tryPut("x", 0); err == nil || len(got) != 1 || string(got[0].Key) != "kept" {
+			_, err := b.tryPut("x", 0)
+			if err == nil || len(got) != 1 || string(got[0].Key) != "kept" {
 				t.Errorf("it has %v, and answers a put with %v", got, err)
 			}
 			if name == "empty" {

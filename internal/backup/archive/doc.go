@@ -88,9 +88,9 @@ const clockSkewMax = time.Minute
 // InFuture reports whether a backup's time is so far ahead that a clock is or was wrong.
 func InFuture(begun time.Time) bool { return time.Until(begun) > clockSkewMax }
 
-// A name is miruvor-TIME-CLUSTER[-FOUNDING[-HISTORY[-PARENT-LEFT_AT-SECONDS]]]-REVISION.backup, such
-// as miruvor-20261224T014352Z-0123456789abcdef-fedcba9876543210-4711.backup. The time is in UTC.
-// The parts in brackets are left out if they are 0.
+// A name is miruvor-TIME-CLUSTER[-FOUNDING[-HISTORY[-PARENT-LEFT_AT-SECONDS]]]-REVISION.backup,
+// such as miruvor-20261224T014352Z-0123456789abcdef-fedcba9876543210-4711.backup. The time is in
+// UTC. The parts in brackets are left out if they are 0.
 const (
 	namePrefix = "miruvor-"
 	nameSuffix = ".backup"
@@ -117,8 +117,8 @@ func newFile(owner Owner, h kv.History, begun time.Time, at kv.Revision) File {
 		by += fmt.Sprintf("-%v-%d-%d", h.Parent, int64(h.LeftAt), h.LeftAtSeconds)
 	}
 	begun = begun.UTC()
-	name := fmt.Sprintf("%s%s-%s-%d%s", namePrefix, begun.Format(nameTime), by, int64(at), nameSuffix)
-	return File{Name: name, Owner: owner, History: h, Time: begun, Revision: at}
+	name := fmt.Sprintf("%s%s-%s-%d", namePrefix, begun.Format(nameTime), by, int64(at))
+	return File{Name: name + nameSuffix, Owner: owner, History: h, Time: begun, Revision: at}
 }
 
 // IsName reports whether a name is that of a backup.

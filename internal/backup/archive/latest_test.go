@@ -26,6 +26,7 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 	}
 	first, second := file(production, root, 1, 10), file(production, root, 2, 20)
 	again := child(restored, root, 20, 2)
+	forced := child(9, root, 25, 2)
 	continued := file(restored, again, 4, 900)
 	for name, c := range map[string]struct {
 		files []File
@@ -49,17 +50,20 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		"a standby that lags": {[]File{first, second, file(standby, root, 3, 15)}, 1},
 		"a planned switch":    {[]File{first, second, file(standby, root, 3, 30)}, 2},
 		"a forced promotion": {
-			[]File{second, file(standby, root, 3, 25), file(standby, child(9, root, 25, 2), 4, 900)}, 2,
+			[]File{second, file(standby, root, 3, 25), file(standby, forced, 4, 900)}, 2,
 		},
 		"a forced promotion that lost a backup": {
 			[]File{second, file(standby, child(9, root, 15, 2), 4, 900)}, -1,
 		},
-		"a standby of 0.4.0": {[]File{file(standby, kv.History{}, 1, 10), file(standby, root, 2, 20)}, 1},
+		"a standby of 0.4.0": {
+			[]File{file(standby, kv.History{}, 1, 10), file(standby, root, 2, 20)}, 1,
+		},
 	} {
+		last := c.files[len(c.files)-1].Name
 		switch got, err := Latest("here", c.files); {
 		case c.want >= 0 && (err != nil || got.Name != c.files[c.want].Name):
 			t.Errorf("%s: it takes %q: %v", name, got.Name, err)
-		case c.want < 0 && (err == nil || !strings.Contains(err.Error(), c.files[len(c.files)-1].Name)):
+		case c.want < 0 && (err == nil || !strings.Contains(err.Error(), last)):
 			t.Errorf("%s: it takes %q, or names no choice: %v", name, got.Name, err)
 		}
 	}

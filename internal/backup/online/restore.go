@@ -125,8 +125,8 @@ func (j *restoreJob) oldRevision(ctx context.Context) (kv.Revision, error) {
 	}
 	switch {
 	case err != nil && !j.opts.Force:
-		return 0, kv.Because(err, "the tenant does not answer: %v. If its nodes are lost for good, "+
-			"give --bump-revision auto", err)
+		return 0, kv.Because(err, "the tenant does not answer: %v. If its nodes are lost for "+
+			"good, give --bump-revision auto", err)
 	case state.Mode != wire.ModePrimary:
 		return 0, kv.Invalid("the tenant follows another cluster, or is fenced; promote or " +
 			"delete it first")

@@ -58,7 +58,8 @@ Run it again to see the outcome. (To promote a learner, see miruvor node promote
 	flags.BoolVar(&c.request.Cancel, "cancel", false,
 		"call off a promotion that has not finished, and lift its fence")
 	flags.BoolVar(&c.request.StartOver, "start-over", false,
-		"do not promote: the source has another history, so save\nthe keys here to a file, and copy it")
+		"do not promote: the source has another history, so save\n"+
+			"the keys here to a file, and copy it")
 	flags.BoolVar(&c.request.Fence, "fence", false,
 		"after a promotion: fence the old source again,\nand let it become the standby")
 	flags.BoolVar(&c.request.SourceGone, "source-gone", false,

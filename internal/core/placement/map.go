@@ -58,7 +58,7 @@ type Shard struct {
 	Retired Retired `json:",omitempty"`
 	// Restored is set for the system shard of a cluster that has begun with a backup.
 	Restored *Restored `json:",omitempty"`
-	// Gap is set for the system shard, and for a tenant, after a recovery that may have lost writes.
+	// Gap is set for the system shard, and for a tenant, if a recovery may have lost writes.
 	Gap Gap `json:",omitzero"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`

@@ -59,8 +59,8 @@ type Backup struct {
 type Restoration struct {
 	// Summary describes the file, with all its users.
 	backup.Summary
-	// First is the cluster's first revision, before any raise. Compacted is the oldest one that can be
-	// read, 0 if all can.
+	// First is the cluster's first revision, before any raise. Compacted is the oldest one that can
+	// be read, 0 if all can.
 	First, Compacted kv.Revision
 	// Cluster is the new cluster's ID, and Token its token, which a node needs if it
 	// loses its directory later.

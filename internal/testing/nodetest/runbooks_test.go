@@ -80,6 +80,10 @@ func recoverTwoOfThree(t *testing.T, doc *section) {
 	delete(s.acknowledged, "lost")
 	s.lose(s.machines[1:]...)
 	s.recoverWithout(doc, s.machines[:1], s.machines[1:])
+	for _, m := range s.machines {
+		m.run("sudo systemctl start miruvor")
+	}
+	s.expectOneCluster(s.machines...)
 	for from, want := range map[kv.Revision]bool{kept: false, lost + 1: true} {
 		stream, err := n1.client.Watch(t.Context())
 		s.must(err)
@@ -190,7 +194,8 @@ func drill(t *testing.T, doc *section) {
 	if out := spare.run("miruvor get a0"); !strings.Contains(out, "n1") {
 		t.Errorf("the drill has %q", out)
 	}
-	if out, err := spare.shell("miruvor del a0"); err == nil || !strings.Contains(out, "read-only") {
+	out, err := spare.shell("miruvor del a0")
+	if err == nil || !strings.Contains(out, "read-only") {
 		t.Errorf("a delete in the drill: %s", out)
 	}
 	doc.next(spare)
