@@ -59,8 +59,8 @@ func (c *cluster) startStray() {
 	c.atOther(c.awaitPromotable)
 }
 
-// startOver restores the primary from a backup. Then only the standby's files have the later
-// writes. Sometimes the primary is lost while the standby copies it.
+// startOver restores the primary from a backup. The standby keeps the later writes until a command
+// moves them to a file. Sometimes the primary is lost while the standby copies it.
 func (c *cluster) startOver() {
 	c.addStandby()
 	isLost := c.rng.IntN(2) == 0
@@ -72,6 +72,10 @@ func (c *cluster) startOver() {
 	later := c.ledgers()
 	c.restoreAll(c.saved.file)
 	c.returnTo(c.saved.ledgers)
+	c.atOther(func() {
+		c.awaitStatus("promote --start-over")
+		c.run("promote --start-over")
+	})
 	if isLost {
 		c.loseAmidStartOver(later)
 		return
