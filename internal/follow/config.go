@@ -64,6 +64,8 @@ const (
 	KeepRecent
 	// KeepUsers is like KeepRecent, for users that the source seems to have deleted.
 	KeepUsers
+	// KeepReplaced is like KeepRecent, for keys of a tenant that the source has restored.
+	KeepReplaced
 )
 
 // Layout is what decides whether a cluster with data can follow.

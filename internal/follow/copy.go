@@ -135,7 +135,10 @@ func (s *session) switchTo(ctx context.Context, snap *snapshot, head Head, cause
 		return fmt.Errorf("%s; store the new copy: %w", cause.Error(), err)
 	}
 	why, keep := cause.Error(), KeepRecent
-	if errors.Is(cause, errDiverged) {
+	switch {
+	case s.link.record.isReplacedOnPurpose(head):
+		keep = KeepReplaced
+	case errors.Is(cause, errDiverged):
 		keep = KeepAlways
 	}
 	name, err := s.cfg.Save(ctx, keep)
@@ -145,6 +148,13 @@ func (s *session) switchTo(ctx context.Context, snap *snapshot, head Head, cause
 	next := s.claim(wire.ModeCopying, head)
 	next.StartedOver, next.Staged = why+"; the earlier keys are in "+name, count
 	return s.replaceByStaged(ctx, next)
+}
+
+// isReplacedOnPurpose reports whether the primary has restored or rewound a tied tenant. Then a
+// command has given up the keys that are here. Those of an old primary, which has no source's ID
+// yet, or of a cluster that starts over, may have writes that the source has lost.
+func (r *record) isReplacedOnPurpose(head Head) bool {
+	return r.Tied && r.Cluster != 0 && head.Cluster != r.Cluster && !r.StartOver
 }
 
 // replace deletes all keys by the record next, replays a snapshot, and then sets a mode.

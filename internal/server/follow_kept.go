@@ -50,6 +50,7 @@ var keptName = regexp.MustCompile(`^before-start-over(?:.*-shard-(\d+))?-[\d.]+(
 
 var keptEndings = []string{
 	follow.KeepAlways: ".db", follow.KeepRecent: ".compacted.db", follow.KeepUsers: ".users.db",
+	follow.KeepReplaced: ".replaced.db",
 }
 
 // A node has at most so many files of each tenant. Recent ones replace the oldest of their kind.

@@ -27,7 +27,7 @@ func TestKeptFilesAreBounded(t *testing.T) {
 			}
 		}
 	}
-	if files := k.of(kv.FirstTenant); len(files) != keptAlwaysMax+2*keptRecentMax {
+	if files := k.of(kv.FirstTenant); len(files) != keptAlwaysMax+3*keptRecentMax {
 		t.Errorf("it has %q", files)
 	}
 	err := save(kv.FirstTenant, follow.KeepAlways)
