@@ -137,7 +137,7 @@ export function newKeyPane(prefix, actions) {
   form.prepend(
     element('h2', {}, 'New key', api.tenant() && ` in the tenant ${api.tenant()}`),
     element('label', {}, 'Key', name),
-    element('label', {}, escapes, 'The name has escapes, such as \\n or \\xff'),
+    toolbar(element('label', {}, escapes, 'The name has escapes, such as \\n or \\xff')),
   )
   name.setSelectionRange(prefix.length, prefix.length)
   queueMicrotask(() => name.focus())
