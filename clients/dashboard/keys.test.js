@@ -274,9 +274,8 @@ test('a change of spacing, and one whose version before is compacted', async (t)
   const later = await (await put('spaced', '2')).json()
   for (const to of [revision, later.revision]) {
     await request('POST', 'v1/compact', { revision: to })
-    const answered = page.waitForResponse('**/v1/history?*')
+    await page.getByRole('button', { name: 'changed, ' }).click()
     await page.getByRole('button', { name: 'Show what changed' }).click()
-    await (await answered).finished()
     await page.getByText('The value before was compacted').waitFor()
   }
 })
