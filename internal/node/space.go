@@ -78,9 +78,13 @@ func (s *space) measure(d *datadir.Dir, e engine.Engine, quotaBytes int64) *meas
 		}
 	}
 	m.level = health.RoomOf(m.freeBytes, m.reserveBytes, s.room())
+	isOverQuota := m.overQuota()
+	// Nothing that clients write is stored on a node without a replica, and no quorum needs it.
+	if (isOverQuota || m.level != health.RoomAmple) && len(s.raftlog.Groups()) == 0 {
+		isOverQuota, m.level = false, health.RoomAmple
+	}
 	s.last.Store(m)
-	// Nothing that clients write is stored on a node without a replica.
-	s.overQuota.Store(m.overQuota() && len(s.raftlog.Groups()) > 0)
+	s.overQuota.Store(isOverQuota)
 	return m
 }
 
