@@ -16,6 +16,7 @@ import (
 // backup is a file, and what it has of each owner.
 type backup struct {
 	file    string
+	cluster kv.ClusterID
 	ledgers ledgers
 }
 
@@ -28,7 +29,17 @@ func (c *cluster) backUpWith(flags string) backup {
 	file, before := c.newName("b")+".backup", c.ledgers()
 	c.amidWrites(func() { c.run("backup %s %s", file, flags) })
 	c.run("check %s", file)
-	return backup{file, c.since(before)}
+	return backup{file, c.clusterID(), c.since(before)}
+}
+
+func (c *cluster) clusterID() (id kv.ClusterID) {
+	c.awaitCall("the cluster's ID", root, c.nodes,
+		func(ctx context.Context, client *httpclient.Client) error {
+			status, err := client.Status(ctx)
+			id = status.Cluster
+			return err
+		})
+	return id
 }
 
 // backupOf returns the cluster's last backup or a new one of the tenant. Either lacks some writes.

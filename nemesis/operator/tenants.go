@@ -9,7 +9,11 @@ import (
 func (c *cluster) restoreTenant() {
 	for _, o := range c.someTenants() {
 		b := c.backupOf(o)
-		c.replaceData(o, b.ledgers[o], fmt.Sprintf("tenant restore %s %s", o.tenant, b.file))
+		line := fmt.Sprintf("tenant restore %s %s", o.tenant, b.file)
+		if b.cluster != c.clusterID() { // the file may not show that this cluster comes from it
+			line += " --from-tenant " + o.tenant
+		}
+		c.replaceData(o, b.ledgers[o], line)
 	}
 }
 

@@ -68,7 +68,7 @@ func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (
 
 // checkOrigin keeps the file of another tenant of the same name, or of an unknown one, from
 // replacing a tenant's keys, unless that is asked for. An empty tenant may have been created to
-// take the file.
+// take the file, and a lost one has no keys to keep.
 func (s *Service) checkOrigin(ctx context.Context, src *Source, asked bool) error {
 	st, err := s.cfg.Node.Status(ctx)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *Service) checkOrigin(ctx context.Context, src *Source, asked bool) erro
 		return nil
 	}
 	first, err := s.cfg.Users.Hosting().FirstKey(ctx, old.Shard)
-	if err == nil && len(first.KVs) == 0 {
+	if err == nil && len(first.KVs) == 0 || errors.Is(err, kv.ErrTenantLost) {
 		return nil
 	}
 	return kv.Invalid("%s %s; if they are to replace those of this one, give --from-tenant %q",
