@@ -106,7 +106,7 @@ func newEngine(dir string, opts Options) *Engine {
 	e.events = newEvents(&opts, &e.durable)
 	e.scheduler = newScheduler()
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
-	e.waiting = cmp.Or(opts.WaitingFS, opts.FS)
+	e.waiting = cmp.Or(opts.WaitingFS, e.options.FS)
 	return e
 }
 
