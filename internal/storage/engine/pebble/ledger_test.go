@@ -160,7 +160,7 @@ func TestLedgerFreesNumbers(t *testing.T) {
 	l, err = readLedger(disk, testDir)
 	noErr(t, err)
 	ev := newEvents(&Options{Logger: discard}, &durable{})
-	e := &Engine{dir: testDir, options: &pebble.Options{FS: disk}, events: ev}
+	e := &Engine{dir: testDir, options: &pebble.Options{FS: disk}, waiting: disk, events: ev}
 	n := newRecordingFS(e, l, &blobFiles{})
 	f, err := n.Create(disk.PathJoin(testDir, "000007.sst"), vfs.WriteCategoryUnspecified)
 	noErr(t, err)
