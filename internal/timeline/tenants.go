@@ -15,6 +15,9 @@ const (
 	// tenantDelay is how long a tenant's samples wait to be saved. A thousand tenants would
 	// otherwise add 4,000 writes a second.
 	tenantDelay = 10 * time.Second
+	// firstDelay replaces tenantDelay for a new leader. A node that keeps crashing would otherwise
+	// save no times, and its tenants would never be compacted.
+	firstDelay = time.Second
 	// savesMax bounds the saves in flight that nobody waits for.
 	savesMax = 32
 )
@@ -107,7 +110,11 @@ func (ts *tenants) sample(id kv.ShardID, rev kv.Revision, at time.Time) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t := ts.of(id)
-	if t.isLed = true; len(t.unsaved) == 0 {
+	t.isLed = true
+	switch {
+	case t.seen == 0:
+		t.due = time.Now().Add(firstDelay)
+	case len(t.unsaved) == 0:
 		t.due = time.Now().Add(tenantDelay)
 	}
 	t.add(rev, at)

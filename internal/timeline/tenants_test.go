@@ -30,6 +30,19 @@ func (l *leader) EachLedTenant(_ context.Context, visit func(kv.ShardID, kv.Revi
 	l.locked(func() { visit(kv.FirstTenant, l.revision, time.Now()) })
 }
 
+// A node that is killed every few seconds still saves times, by which its tenants are compacted.
+func TestNewLeaderSavesSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &leader{cluster: &cluster{revision: 7}}
+		defer RecordTenants(l, always, slog.New(slog.DiscardHandler))()
+		time.Sleep(2 * time.Second)
+		saved, _, err := readRecord(t.Context(), l, kv.RecordRecentTimes)
+		if err != nil || saved.Last().Revision != 7 {
+			t.Errorf("it has saved %v, %v", saved, err)
+		}
+	})
+}
+
 // A busy tenant saves rarely and an idle one never, yet a reader gets every sample.
 func TestRecordTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -46,8 +59,8 @@ func TestRecordTenants(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		if saved, _ := l.Record(t.Context(), kv.RecordRecentTimes, 0); saved.Version != 4 {
-			t.Errorf("%d saves, want 3 in 35 s and one for the reader", saved.Version)
+		if saved, _ := l.Record(t.Context(), kv.RecordRecentTimes, 0); saved.Version != 5 {
+			t.Errorf("%d saves, want 4 in 35 s and one for the reader", saved.Version)
 		}
 	})
 }
