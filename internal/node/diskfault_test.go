@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -125,12 +126,11 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 }
 
 // TestDiskThatFillsUp fills the disk to its last byte, without a warning to the node. The node
-// refuses puts, and goes on by itself once there is room. It does not start on such a disk.
+// refuses puts, and goes on by itself once there is room.
 func TestDiskThatFillsUp(t *testing.T) {
 	t.Parallel()
 	for _, files := range []string{"/log/", ".sst", "MANIFEST"} {
-		disk := vfs.NewCrashableMem()
-		faulty := faultfs.New(disk, 1)
+		faulty := faultfs.New(vfs.NewMem(), 1)
 		n := startOn(t, faulty)
 		count, _ := putAll(t.Context(), n, 0, 1)
 		full := faulty.Inject(faultfs.Fault{
@@ -147,10 +147,10 @@ func TestDiskThatFillsUp(t *testing.T) {
 		if _, err := putAll(t.Context(), n, count, 1); !errors.Is(err, kv.ErrNoSpace) {
 			t.Fatalf("%s: a put gets %v", files, err)
 		}
-		again := faultfs.New(disk.CrashClone(vfs.CrashCloneCfg{}), 1)
-		again.Inject(faultfs.Fault{Ops: faultfs.Space, Errno: syscall.ENOSPC})
-		if _, err := Start(savedDirConfig(again, 3)); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("%s: started on a full disk: %v", files, err)
+		for _, f := range n.Findings() {
+			if f.Kind == health.DiskFull && strings.Contains(f.Remedy, "delete") {
+				t.Errorf("%s: while a write waits, the remedy is %q", files, f.Remedy)
+			}
 		}
 		faulty.Lift(full)
 		writing.Wait()
@@ -159,6 +159,38 @@ func TestDiskThatFillsUp(t *testing.T) {
 			t.Fatalf("%s: with room, a put gets %v", files, err)
 		}
 	}
+}
+
+// onLine calls itself with each line of a log.
+type onLine func(string)
+
+func (f onLine) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
+}
+
+// A node that was killed on a full disk says that its start waits, until it has room or is stopped.
+func TestStartWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewCrashableMem()
+	count, _ := putAll(t.Context(), startOn(t, disk), 0, 3)
+	faulty := faultfs.New(disk.CrashClone(vfs.CrashCloneCfg{}), 1)
+	full := faulty.Inject(faultfs.Fault{Ops: faultfs.Space, Errno: syscall.ENOSPC})
+	whenWaiting := func(do func()) Config {
+		c := savedDirConfig(faulty, 3)
+		c.Logger = slog.New(slog.NewTextHandler(onLine(func(line string) {
+			if strings.Contains(line, "the start waits") {
+				do()
+			}
+		}), nil))
+		return c
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	if _, err := StartContext(ctx, whenWaiting(stop)); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("a start that is given up: %v", err)
+	}
+	wantCount(t, startWith(t, whenWaiting(func() { faulty.Lift(full) })), count)
 }
 
 // TestIdleNodeNoticesItsDisk takes the disk from a node that has nothing to write, or one

@@ -56,7 +56,7 @@ type Node struct {
 func Start(cfg Config) (*Node, error) { return StartContext(context.Background(), cfg) }
 
 // StartContext is Start. If ctx ends while the node asks to join a cluster, it returns the
-// cause. ctx has no effect on a node that has started.
+// cause. That also ends a wait for disk space. ctx has no effect on a node that has started.
 func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -81,6 +81,9 @@ func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 			path: dir.Path, failed: make(chan error, 1), engineDown: make(chan struct{}),
 		},
 	})
+	if !isNew {
+		n.waitForRoomAtStart(ctx)
+	}
 	opened := make(chan error, 1)
 	go func() {
 		err := n.open(ctx, isNew)
@@ -121,7 +124,6 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	r.wall.offset = r.cfg.hooks.wallOffset
-	r.roomWaits.pause = func() bool { return sleep(r.stopping, spacePause) }
 	n.space = &space{resources: r}
 	n.monitor = &monitor{node: n}
 	n.membership = newMembership(r)
@@ -213,7 +215,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 
 // run starts the goroutines of an open node.
 func (n *Node) run() {
-	n.roomWaits.enabled.Store(true)
+	n.roomWaits.pause.Store(new(func() bool { return sleep(n.stopping, spacePause) }))
 	if n.cfg.CompareAtStart && n.membership.restarted && len(n.nodes()) > 1 {
 		n.comparer.unchecked.Store(true)
 		n.running.Go(n.compareAtStart)

@@ -92,7 +92,7 @@ func (s *space) measure(d *datadir.Dir, e engine.Engine, quotaBytes int64) *meas
 // block the next measurement, which would not show a lack of inodes either.
 func (s *space) room() health.Room {
 	if s.roomWaits.waiting.Load() > 0 {
-		return health.RoomSpent
+		return health.RoomNone
 	}
 	if m := s.last.Load(); m != nil {
 		return m.level

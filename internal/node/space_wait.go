@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -18,10 +20,9 @@ type waitingFS struct {
 
 // roomWaits makes writes wait for space.
 type roomWaits struct {
-	// pause waits a moment, and returns false if the node stops.
-	pause func() bool
-	// enabled is false while the node opens. It then refuses to start on a full disk.
-	enabled atomic.Bool
+	// pause waits a moment, and returns false if the node stops. It is nil while a new directory
+	// opens: a full disk is refused as its place.
+	pause atomic.Pointer[func() bool]
 	// waiting counts the writes that wait.
 	waiting atomic.Int32
 }
@@ -29,15 +30,27 @@ type roomWaits struct {
 // repeat calls write until it no longer fails for lack of space, or the node stops.
 func (w *roomWaits) repeat(write func() error) error {
 	err := write()
-	if !lacksRoom(err) || !w.enabled.Load() {
+	if !lacksRoom(err) || w.pause.Load() == nil {
 		return err
 	}
 	w.waiting.Add(1)
 	defer w.waiting.Add(-1)
-	for lacksRoom(err) && w.pause() {
+	for lacksRoom(err) && (*w.pause.Load())() {
 		err = write()
 	}
 	return err
+}
+
+// waitForRoomAtStart makes the writes of a node that opens wait for space, until ctx ends.
+func (r *resources) waitForRoomAtStart(ctx context.Context) {
+	tell := sync.OnceFunc(func() {
+		r.log.Error("the disk is full, so the start waits: free space or inodes (df -i), or "+
+			"enlarge the disk. The node then goes on by itself", "dir", r.dir.Path)
+	})
+	r.roomWaits.pause.Store(new(func() bool {
+		tell()
+		return sleep(ctx, spacePause) && r.stopping.Err() == nil
+	}))
 }
 
 func lacksRoom(err error) bool {

@@ -25,6 +25,7 @@ type lessor struct {
 	// batches are not proposed yet; proposed is the number of the last proposed batch.
 	batches  []leaseBatch
 	proposed uint64
+	stall    stall
 	// waiting are requests whose batch is not applied yet.
 	waiting []leaseRequest
 	// listers wait for the list of all leases. listed counts the IDs in lists since the last tick.
@@ -121,7 +122,7 @@ func (l *lessor) drop(sys *replica.Replica) {
 		l.dropRequest(sys, &e.revoker, e.step != stepLogged || e.batch <= l.proposed)
 	}
 	l.batches, l.waiting, l.listers, l.ending, l.queue = nil, nil, nil, nil, revocationQueue{}
-	l.handover = handover{}
+	l.handover, l.stall = handover{}, stall{}
 }
 
 // awaited returns the revocations for which clients wait, by ID.
@@ -424,6 +425,7 @@ func (l *lessor) tick(now wire.Instant) {
 	}
 	l.adaptToMode(now, sys)
 	l.noteOutage(now)
+	l.noteStall(now, sys)
 	for _, id := range l.Advance(now, sys.LeaseRecords().Batch()) {
 		l.revoke(now, id)
 	}

@@ -1,6 +1,8 @@
 package control
 
 import (
+	"time"
+
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -39,5 +41,27 @@ func (l *lessor) attachMirrored(sys *replica.Replica, id kv.LeaseID) {
 func (l *lessor) noteOutage(now wire.Instant) {
 	if at := l.plane.cfg.RefusedAt; at != nil {
 		l.NoteOutage(at(now))
+	}
+}
+
+// stall says since when the lessor has waited for a batch. The zero value means that it does not.
+type stall struct {
+	batch uint64
+	since wire.Instant
+}
+
+// stallMin is the wait for a batch from which a log on a full disk counts as blocked.
+const stallMin = wire.Instant(500 * time.Millisecond)
+
+// noteStall keeps the leases while the log waits for disk space, since their renewals wait too. A
+// log that is only slow does not count, or a dead holder might keep its lock for ever.
+func (l *lessor) noteStall(now wire.Instant, sys *replica.Replica) {
+	switch next := sys.LeaseRecords().Batch() + 1; {
+	case next > l.proposed && len(l.batches) == 0:
+		l.stall = stall{}
+	case next != l.stall.batch:
+		l.stall = stall{batch: next, since: now}
+	case now-l.stall.since >= stallMin && sys.Members().LacksRoom():
+		l.NoteOutage(now)
 	}
 }

@@ -101,7 +101,7 @@ func (m *Monitor) Round(now wire.Instant, in *Measured) (probes []Probe) {
 		Room: in.Room,
 	}
 	for i, writes := range in.Disks {
-		if in.Room == RoomSpent { // a write that waits for space does not show a slow disk
+		if in.Room >= RoomSpent { // a write that waits for space does not show a slow disk
 			writes = Writes{}
 		}
 		m.facts.Disks[i] = m.disks[i].round(writes, &m.pauses)

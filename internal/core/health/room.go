@@ -19,6 +19,8 @@ const (
 	RoomReserve
 	// RoomSpent means that most of the reserve is used too.
 	RoomSpent
+	// RoomNone means that a write waits for space. If it is one of the log, all others wait too.
+	RoomNone
 )
 
 // RoomOf returns the room of a disk, which had the room before. A full disk must gain an eighth of
@@ -43,11 +45,17 @@ func findFullDisks(c *Cluster) (found Findings) {
 		if r.Facts.Room == RoomAmple {
 			continue
 		}
+		effect := " is full, so it stores no more puts"
+		remedy := "Free space or enlarge the disk, or delete keys and compact."
+		if r.Facts.Room == RoomNone {
+			effect = " is full to the last byte, so any request that needs this node can time " +
+				"out, even a read or a delete"
+			remedy = "Free space or enlarge the disk."
+		}
 		found = append(found, kv.Finding{
 			Kind: DiskFull, Node: r.Node, Severity: kv.SeverityFailed, Widespread: !anyHasRoom,
-			Cause: "the disk of " + r.Name + " is full, so it stores no more puts",
-			Remedy: "Free space or enlarge the disk, or delete keys and compact. The node then " +
-				"catches up by itself.",
+			Cause:  "the disk of " + r.Name + effect,
+			Remedy: remedy + " The node then catches up by itself.",
 		})
 	}
 	return found

@@ -46,6 +46,18 @@ func (m *Members) savesSpace() bool {
 		(len(m.placing.nodes) == 0 || s.Found.HaveQuorum(m.cfg.Shard, m.placing.nodes, m.cfg.Node))
 }
 
+// LacksRoom reports whether the shard depends on a full disk: this node's, or one without which it
+// has no majority.
+func (m *Members) LacksRoom() bool {
+	s := m.absence.space
+	if s == nil {
+		return false
+	}
+	voters := m.state.desc.VotingNodes()
+	return s.Room != health.RoomAmple ||
+		len(s.Found.FullAmong(voters)) > 0 && !s.Found.HaveQuorum(m.cfg.Shard, voters, 0)
+}
+
 // declinesEntries reports whether to drop a message with entries.
 func (m *Members) declinesEntries() bool {
 	m.absence.isBehind = m.savesSpace()

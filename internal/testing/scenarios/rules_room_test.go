@@ -76,6 +76,27 @@ func TestFullNodeReturnsForTheQuorum(t *testing.T) {
 	}
 }
 
+// A lease outlasts a log that waits for space, since nobody can renew it meanwhile. It ends on time
+// where the reserve keeps the log going.
+func TestLeaseOutlastsBlockedLog(t *testing.T) {
+	for _, room := range []health.Room{health.RoomNone, health.RoomReserve} {
+		prove(t, setting{nodes: 1, replicas: 1, health: true}, func(st *cluster) {
+			l, isBlocked := st.leader(kv.SystemShard), room == health.RoomNone
+			_, err := l.lease(wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 5})
+			st.must(err)
+			l.SetRoom(room)
+			l.StallDisk(isBlocked)
+			st.Wait(15 * time.Second)
+			l.SetRoom(health.RoomAmple)
+			l.StallDisk(false)
+			if st.Wait(2 * time.Second); l.hasLease(7) != isBlocked {
+				st.Failf("with room %d, the lease is kept: %v", room, !isBlocked)
+			}
+			st.Until("the end of the lease", 10*time.Second, func() bool { return !l.hasLease(7) })
+		})
+	}
+}
+
 func TestHigherQuotaDisarmsTenant(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		l := st.addTenant()
