@@ -1,7 +1,7 @@
 package auth
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,84 +30,176 @@ func joins(v *view, after *Tables) (all []join) {
 	return all
 }
 
-// checkJoins refuses a change that gives a user a tenant which lacks the keys that it uses now. Its
-// clients would take those for deleted. A tenant without a shard counts as empty.
-func (k *Keeper) checkJoins(ctx context.Context, v *view, after *Tables) error {
-	for _, j := range joins(v, after) {
-		for _, keys := range j.keys {
-			switch key, err := k.keyLeftBehind(ctx, &v.tables, keys, j.to); {
-			case err != nil:
-				return fmt.Errorf("looking for the keys of user %q: %w", j.user, err)
-			case key != nil:
-				return kv.Because(ErrNotAllowed, "user %q would lose its keys, such as %q: the "+
-					"tenant %q does not have them. miruvor tenant create --prefix moves a user "+
-					"with its keys. To leave them behind, revoke its roles first", j.user, key,
-					j.to.Name)
-			}
-		}
-	}
-	return nil
-}
-
-// joinMargin is more revisions than the default tenant makes until all nodes know of a join.
+// joinMargin is more revisions than a tenant makes until all nodes know of a join.
 const joinMargin = 10_000_000
 
-// prepareJoins is checkJoins, and raises the revision of a tenant that was never written above that
-// of the default tenant. Otherwise a watch that resumes at its last revision would hear nothing.
+// prepareJoins checks each join, and raises the tenant's revision above those that the user has
+// seen. Otherwise a watch that resumes at its last revision would hear nothing. The history stays,
+// since the tenant may have other users.
 func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) error {
-	if err := k.checkJoins(ctx, v, after); err != nil {
-		return err
-	}
 	for _, j := range joins(v, after) {
-		old, errOld := k.tenants.FirstKey(ctx, kv.DefaultTenant)
-		now, errNow := k.tenants.FirstKey(ctx, j.to.Shard)
-		store, err := k.host.Tenant(ctx, j.to.Shard)
-		if err = cmp.Or(errOld, errNow, err); err != nil {
+		c, err := k.checkJoin(ctx, &v.tables, &j)
+		if err != nil {
 			return err
 		}
-		if now.Revision > kv.FirstRevision || old.Revision == kv.FirstRevision {
+		if c.seen <= kv.FirstRevision {
 			continue
 		}
-		_, err = store.BumpRevision(ctx, old.Revision+joinMargin)
-		if err != nil && !errors.Is(err, kv.ErrInvalid) { // a follower has its source's revisions
+		_, err = c.to.BumpRevision(ctx, c.seen+joinMargin)
+		if errors.Is(err, kv.ErrInvalid) && c.had == 0 {
+			continue // the tenant follows a source, from which the user's clients come
+		}
+		if err != nil {
+			return fmt.Errorf("user %q would go back in revisions: %w", j.user, err)
+		}
+	}
+	return nil
+}
+
+// checkJoins refuses a change that would change the keys of a user without an event.
+func (k *Keeper) checkJoins(ctx context.Context, v *view, after *Tables) error {
+	for _, j := range joins(v, after) {
+		if _, err := k.checkJoin(ctx, &v.tables, &j); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keyLeftBehind returns the first key that a range has in the default tenant, or in one with a
-// prefix, if the tenant to lacks it. Otherwise it returns nil.
-func (k *Keeper) keyLeftBehind(
-	ctx context.Context, t *Tables, keys kv.Range, to *Tenant,
-) ([]byte, error) {
-	for _, from := range slices.Concat([]Tenant{*defaultTenant}, t.Tenants) {
-		if from.HasOwnKeys() || !keys.Overlaps(kv.PrefixRange(from.Prefix)) {
-			continue
-		}
-		key, err := k.firstKey(ctx, from.Shard, keys)
-		if err != nil || key != nil && to.Shard == 0 {
-			return key, err
-		}
-		if key == nil {
-			continue
-		}
-		if found, err := k.firstKey(ctx, to.Shard, kv.PointRange(key)); found == nil {
-			return key, err
-		}
+// checkJoin refuses a tenant that lacks a key of the user. If the user has keys, it also refuses
+// one with other values or more keys, unless a compaction makes the user's watchers list again.
+func (k *Keeper) checkJoin(ctx context.Context, t *Tables, j *join) (*comparison, error) {
+	c, err := k.compare(ctx, t, j)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("comparing the keys of user %q: %w", j.user, err)
+	case c.missing != nil:
+		return nil, j.refusal("would lose its keys, such as %q", c.missing)
+	case c.had == 0 || c.changed == nil && c.has <= c.had:
+		return c, nil
 	}
-	return nil, nil
+	_, err = c.to.Range(ctx, kv.RangeRequest{Revision: c.seen + 1, Limit: 1, KeysOnly: true})
+	switch {
+	case errors.Is(err, kv.ErrCompacted):
+		return c, nil
+	case err != nil && !errors.Is(err, kv.ErrFutureRevision):
+		return nil, err
+	case c.changed != nil:
+		return nil, j.refusal("would find another value of %q", c.changed)
+	}
+	return nil, j.refusal("would find %d keys in place of its %d", c.has, c.had)
 }
 
-// firstKey returns the first key of a range in a tenant, or nil.
-func (k *Keeper) firstKey(ctx context.Context, tenant kv.ShardID, keys kv.Range) ([]byte, error) {
-	store, err := k.host.Tenant(ctx, tenant)
-	if err != nil {
-		return nil, err
+// refusal adds the remedy to what the user would notice.
+func (j *join) refusal(format string, args ...any) error {
+	remedy := "Stop its clients, and give the tenant an exact copy of its keys"
+	all := kv.Range{Start: j.keys[0].Start, End: j.keys[len(j.keys)-1].End}
+	prefix := all.Start
+	for len(prefix) > 0 && !kv.PrefixRange(prefix).ContainsRange(all) {
+		prefix = prefix[:len(prefix)-1]
 	}
-	resp, err := store.Range(ctx, kv.RangeRequest{Range: keys, Limit: 1, KeysOnly: true})
-	if len(resp.KVs) == 0 {
-		return nil, err
+	if j.to.Shard == 0 && len(prefix) > 0 {
+		remedy = fmt.Sprintf("To move it with its keys, leave out --for: miruvor tenant create %s "+
+			"--prefix %q", j.to.Name, prefix)
 	}
-	return resp.KVs[0].Key, err
+	return kv.Because(ErrNotAllowed, "in the tenant %q, user %q %s. %s. To leave its keys behind, "+
+		"revoke its roles first", j.to.Name, j.user, fmt.Sprintf(format, args...), remedy)
+}
+
+// comparison says how a tenant differs from what a user finds until it joins.
+type comparison struct {
+	// to is nil if the tenant has no shard yet, and then counts as empty.
+	to kv.Store
+	// seen is the highest revision that the user can have seen.
+	seen kv.Revision
+	// had counts the user's keys, and has those of the tenant in the same ranges.
+	had, has int64
+	// missing and changed are examples, or nil. The comparison ends at a missing key.
+	missing, changed []byte
+}
+
+// compare reads the user's keys in the default tenant, and in those with a prefix.
+func (k *Keeper) compare(ctx context.Context, t *Tables, j *join) (c *comparison, err error) {
+	c = &comparison{}
+	if j.to.Shard != 0 {
+		if c.to, err = k.host.Tenant(ctx, j.to.Shard); err != nil {
+			return nil, err
+		}
+	}
+	for _, keys := range j.keys {
+		for _, from := range slices.Concat([]Tenant{*defaultTenant}, t.Tenants) {
+			if from.HasOwnKeys() || !keys.Overlaps(kv.PrefixRange(from.Prefix)) {
+				continue
+			}
+			store, err := k.host.Tenant(ctx, from.Shard)
+			if err == nil {
+				err = c.add(ctx, store, keys)
+			}
+			if err != nil || c.missing != nil {
+				return c, err
+			}
+		}
+		if c.to != nil {
+			resp, err := c.to.Range(ctx, kv.RangeRequest{Range: keys, CountOnly: true})
+			if err != nil {
+				return nil, err
+			}
+			c.has += resp.Count
+		}
+	}
+	return c, nil
+}
+
+// add looks in the tenant for each key that a store has in a range.
+func (c *comparison) add(ctx context.Context, store kv.Store, keys kv.Range) error {
+	from, to := cursor{store: store, rest: keys}, cursor{store: c.to, rest: keys}
+	for {
+		old, err := from.next(ctx)
+		if c.seen = max(c.seen, from.revision); old == nil {
+			return err
+		}
+		c.had++
+		now, err := to.next(ctx)
+		for now != nil && bytes.Compare(now.Key, old.Key) < 0 {
+			now, err = to.next(ctx)
+		}
+		if now == nil || !bytes.Equal(now.Key, old.Key) {
+			c.missing = old.Key
+			return err
+		}
+		if !bytes.Equal(now.Value, old.Value) {
+			c.changed = old.Key
+		}
+	}
+}
+
+// cursor reads a range page by page. Its store is nil if there is no further page.
+type cursor struct {
+	store    kv.Store
+	rest     kv.Range
+	page     []kv.KeyValue
+	revision kv.Revision
+}
+
+// next returns nil at the end of the range, and with an error.
+func (c *cursor) next(ctx context.Context) (*kv.KeyValue, error) {
+	if len(c.page) == 0 && c.store != nil {
+		req := kv.RangeRequest{Range: c.rest, Limit: 1000, BytesMax: 1 << 20}
+		resp, err := c.store.Range(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		c.page, c.revision = resp.KVs, resp.Revision
+		if resp.More {
+			c.rest.Start = kv.PointRange(c.page[len(c.page)-1].Key).End
+		} else {
+			c.store = nil
+		}
+	}
+	if len(c.page) == 0 {
+		return nil, nil
+	}
+	pair := &c.page[0]
+	c.page = c.page[1:]
+	return pair, nil
 }

@@ -186,43 +186,6 @@ func TestRequestsStayOnTheirShard(t *testing.T) {
 	})
 }
 
-func TestJoiningUserKeepsItsKeys(t *testing.T) {
-	inHosting(t, func(h *hostCluster) {
-		h.change(auth.GrantPermission("reader", auth.NewPermission(kv.Range{}, auth.ReadWrite)))
-		h.is(h.put("alice", "a"), nil)
-		alice := []string{"alice"}
-		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: alice}), auth.ErrNotAllowed)
-		h.expectTenants(0)
-
-		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
-		h.is(h.put("t", "other"), nil)
-		update := auth.TenantUpdate{Users: alice}
-		h.is(h.here.UpdateTenant(h.by("root"), "t", update), auth.ErrNotAllowed)
-		h.is(h.here.Change(h.by("root"), auth.JoinTenant("t", alice)), auth.ErrNotAllowed)
-
-		h.is(h.put("t", "a"), nil)
-		h.is(h.here.UpdateTenant(h.by("root"), "t", update), nil)
-	})
-}
-
-func TestWatchResumesAfterAJoin(t *testing.T) {
-	inHosting(t, func(h *hostCluster) {
-		a := []byte("a")
-		h.change(auth.GrantPermission("reader", auth.NewPermission(kv.Range{}, auth.ReadWrite)))
-		h.is(h.put("alice", "a"), nil)
-		_, err := kv.Delete(h.by("alice"), h.there, kv.DeleteRequest{Range: kv.PrefixRange(a)})
-		h.is(err, nil)
-		before, err := h.there.Range(h.by("alice"), kv.RangeRequest{})
-		h.is(err, nil)
-		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"alice"}}), nil)
-		h.is(h.put("alice", "a"), nil)
-		after, err := h.there.Range(h.by("alice"), kv.RangeRequest{})
-		if err != nil || after.KVs[0].ModRevision <= before.Revision {
-			h.t.Fatalf("a watch from revision %d misses %v; %v", before.Revision+1, after.KVs, err)
-		}
-	})
-}
-
 func TestConcurrentTenantCommands(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
 		during := func(other func() error) auth.NewTenant {

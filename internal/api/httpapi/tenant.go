@@ -80,7 +80,7 @@ func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 func checkClaim(j *kvjson.TenantRequest) error {
 	if j.Adopt || j.Follow != nil || len(j.Users) > 0 || j.Password != "" || j.NoPassword {
 		return kv.Invalid("a prefix brings its keys and users, so it goes only with a quota and " +
-			"a share")
+			"a share: leave out --for, --adopt, --follow and the password")
 	}
 	return nil
 }
