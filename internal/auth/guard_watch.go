@@ -198,7 +198,7 @@ func (w *guardedWatches) currentUser(v *view) (User, error) {
 		c, err := w.keeper.caller(ctx, v)
 		return c.User, err
 	}
-	if v.tables.isSignedOut(sessionOf(w.caller).credentials().Token) {
+	if w.keeper.isSignedOut(&v.tables, sessionOf(w.caller).credentials().Token) {
 		return User{}, ErrToken
 	}
 	u, err := v.tables.User(w.user.Name)

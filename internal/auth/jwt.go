@@ -69,11 +69,12 @@ func (j *JWT) verify(token string, now time.Time) (user string, revision uint64,
 	return user, uint64(number), nil
 }
 
-// expiry returns the Unix time at which a valid token expires, 0 for never.
-func (j *JWT) expiry(token string) int64 {
-	claims, _ := j.claims(token) // it is valid
+// issuedAs returns the user of a token, and the Unix time at which it expires, 0 for never.
+func (j *JWT) issuedAs(token string) (user string, expiry int64) {
+	claims, _ := j.claims(token) // an invalid token has none
+	user, _ = claims[claimUser].(string)
 	seconds, _ := claims[claimExpiry].(float64)
-	return int64(min(seconds, 1<<40))
+	return user, int64(min(seconds, 1<<40))
 }
 
 // caller returns the user of a token.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/core/feature"
-	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // signIn checks a password by the newest users or, without a quorum, by the last known ones. That
@@ -69,7 +68,7 @@ func (k *Keeper) issueToken(
 	if err := admission.ConnOf(ctx).Claim(k.passwords.ledger.Of(account)); err != nil {
 		return "", err
 	}
-	expiry := sched.Now(k.records).Add(k.policy.tokenTTL())
+	expiry := k.nextExpiry(&v.tables, u.Name)
 	if k.policy.JWT != nil {
 		return k.policy.JWT.sign(u.Name, v.tables.Revision, expiry)
 	}

@@ -79,28 +79,65 @@ func TestSignOut(t *testing.T) {
 	})
 }
 
-// TestSignOutsAreBounded: one user can't fill the record, and expired entries make room.
-func TestSignOutsAreBounded(t *testing.T) {
+// signOuts signs a user in and out n times, and returns the sessions.
+func (c *cluster) signOuts(user string, n int) (ended []context.Context) {
+	c.t.Helper()
+	for i := range n {
+		ended = append(ended, c.session(user))
+		if err := c.here.SignOut(ended[i]); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	return ended
+}
+
+func (c *cluster) expectEntries(want int) {
+	c.t.Helper()
+	tables, err := auth.ReadTables(c.t.Context(), c.store)
+	if err != nil || len(tables.SignedOut) != want {
+		c.t.Errorf("the record has %d sign-outs, want %d; %v", len(tables.SignedOut), want, err)
+	}
+}
+
+func TestExpiredSignOutsMakeRoom(t *testing.T) {
 	tokens, err := auth.NewJWT("HS256", []byte("secret"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := jwtGuards(t, tokens)
-		for range 256 {
-			if err := c.here.SignOut(c.session("alice")); err != nil {
-				t.Fatal(err)
+		c.signOuts("alice", 2)
+		time.Sleep(time.Hour + 2*time.Minute)
+		c.signOuts("alice", 1)
+		c.expectEntries(1)
+	})
+}
+
+// TestSignOutsAreBounded: at its limit a user loses all tokens until then, and no other user does.
+func TestSignOutsAreBounded(t *testing.T) {
+	withBothTokens(t, func(c *cluster, _ auth.Policy) {
+		c.change(auth.GrantRole("alice", auth.Root))
+		ended := c.signOuts("alice", 255)
+		other := c.session("alice")
+		c.signOuts("root", 1) // it takes two seconds, so that the next token differs
+		root := c.session("root")
+		ended = append(ended, c.signOuts("alice", 1)...)
+		stream := watchA(c.t, c.there, other)
+		defer stream.Close()
+
+		ended = append(ended, c.signOuts("alice", 1)[0], other)
+		for i, ctx := range ended {
+			if err := readA(ctx, c.there); !errors.Is(err, auth.ErrToken) {
+				c.t.Fatalf("token %d: %v", i, err)
 			}
 		}
-		if err := c.here.SignOut(c.session("alice")); !errors.Is(err, auth.ErrNotAllowed) {
-			t.Errorf("one too many: %v", err)
+		if _, err := stream.Next(other); !errors.Is(err, auth.ErrToken) {
+			c.t.Errorf("the watch: %v", err)
 		}
-		if err := c.here.SignOut(c.session("root")); err != nil {
-			t.Errorf("another user: %v", err)
+		fresh := c.session("alice")
+		if err := errors.Join(readA(root, c.there), readA(fresh, c.there)); err != nil {
+			c.t.Errorf("another user, or a new token: %v", err)
 		}
-		time.Sleep(time.Hour)
-		if err := c.here.SignOut(c.session("alice")); err != nil {
-			t.Errorf("after the first have expired: %v", err)
-		}
+		c.expectEntries(2)
 	})
 }

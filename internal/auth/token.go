@@ -79,7 +79,11 @@ func verifyToken(t *Tables, token string) (verifiedToken, error) {
 	if err != nil || len(t.TokenKey) == 0 || !hmac.Equal(signature, sign(t.TokenKey, head, &u)) {
 		return verifiedToken{}, ErrToken
 	}
-	seconds := binary.BigEndian.Uint64(head) % (1 << (8 * expiryBytes))
 	id := tokenID(binary.BigEndian.Uint64(signature))
-	return verifiedToken{u, id, time.Unix(int64(seconds), 0)}, nil
+	return verifiedToken{u, id, time.Unix(expiryOf(head), 0)}, nil
+}
+
+// expiryOf returns the Unix time in the head of a token.
+func expiryOf(head []byte) int64 {
+	return int64(binary.BigEndian.Uint64(head) % (1 << (8 * expiryBytes)))
 }

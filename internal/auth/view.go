@@ -93,7 +93,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	switch {
 	case c == Credentials{Tenant: c.Tenant}:
 		err = ErrNoCredentials
-	case v.tables.isSignedOut(c.Token):
+	case k.isSignedOut(&v.tables, c.Token):
 		err = ErrToken
 	case c.Token != "" && k.policy.JWT != nil:
 		return k.policy.JWT.caller(&v.tables, c.Token, sched.Now(k.records))
