@@ -40,7 +40,8 @@ more than two columns is stored as a JSON object. JSON is one object after the o
 scan -o json and dump write them, an array of these, or one object that maps keys to
 values. What consul kv export and etcdctl get -w json write is decoded, and a .properties
 file is read as Java reads it. Values stay as they are typed: 007 is 007, and $HOME is not
-expanded. A file that says more of a key, such as its lease or flags, is refused.`,
+expanded. A file with further columns or fields is refused, unless --drop names them.
+With --value-column that holds only for lease, ttl, flags and session.`,
 		Example: `  miruvor load settings.env --prefix app/
   miruvor load stock.csv --key-column id --value-column price --dry-run
   miruvor load users.jsonl --key-column email --prefix users/

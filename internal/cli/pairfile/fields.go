@@ -15,6 +15,12 @@ var bookkeeping = []string{
 	"create_revision", "mod_revision", "version", "CreateIndex", "ModifyIndex", "LockIndex",
 }
 
+// isOfKey reports whether a field or column says how a store is to keep the key. The choice of the
+// value's column lets only the others go.
+func isOfKey(name string) bool {
+	return slices.Contains([]string{"lease", "ttl", "flags", "session"}, strings.ToLower(name))
+}
+
 // checkUnused refuses a field or column that is neither the key nor the value, and says something
 // of the key: a lease, a time to live or flags, for example. A pair has no room for that.
 func (o *Options) checkUnused(name, text string) error {

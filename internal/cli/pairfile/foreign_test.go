@@ -107,6 +107,34 @@ func TestNothingIsDropped(t *testing.T) {
 	expect(t, "-", Options{Base64: "yes"}, map[string]string{consul: "only the values"})
 }
 
+func TestChosenValueDropsNoLease(t *testing.T) {
+	const table, object = "key,value,Lease,by\na,b,30,c\n", `{"key":"a","value":"b c","lease":30}`
+	expect(t, "-", Options{Value: "value"}, map[string]string{
+		table: `"Lease" is 30`, object: `"lease" is 30`,
+		`{"key":"a","value":"b c","by":"d"}`: "|a=b c",
+	})
+	expect(t, "-", Options{Value: "value", Drop: []string{"lease"}}, map[string]string{
+		table: "||a=b", object: "|a=b c",
+	})
+	expect(t, "-", Options{Value: "lease"}, map[string]string{table: "||a=30", object: "|a=30"})
+	expect(t, "-", Options{Key: "key"}, map[string]string{object: "|a=" + object})
+}
+
+func TestDamagedText(t *testing.T) {
+	const damaged, joined = "line 2 has bytes", "line 2: it begins with a byte order mark"
+	const first = "\xff\xfeA\x00=\x00\n\x00B\x00=\x00"
+	expect(t, "f.env", Options{}, map[string]string{
+		first + "y": damaged, first + "\x00\xd8y\x00": damaged, first + "y\x00": "|A=\n||B=y",
+		"\ufeffA=1\n\ufeffB=2": joined, "\ufeffA=1\n\ufeff# b=2": joined,
+		"A=\ufffd": "|A=\ufffd", "\ufeffA=\ufffd": "|A=\ufffd", "\ufeffA=\xe9": "is not UTF-8",
+	})
+	expect(t, "f.csv", Options{}, map[string]string{"\ufeffa1,1\n\ufeffb,2\n": joined})
+	expect(t, "f.env", Options{Encoding: "windows-1252"}, map[string]string{
+		"A=1\nB=\x81": damaged,
+		strings.Repeat("#\x80\n", sampleBytes) + "B=\x81": "line 65537 has bytes",
+	})
+}
+
 func TestRowEnds(t *testing.T) {
 	expect(t, "f.csv", Options{}, map[string]string{
 		"a1,\"x\r\ny\"\r\na2,z\r\n": "|a1=x\r\ny\n|||a2=z",
@@ -134,7 +162,7 @@ func FuzzRoundTrip(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if !utf8.ValidString(text) || strings.TrimSpace(text) == "" {
+		if !utf8.ValidString(text) || strings.TrimSpace(text) == "" || checkUnjoined(text) != nil {
 			return
 		}
 		for name, writer := range map[string]func(io.Writer) Writer{

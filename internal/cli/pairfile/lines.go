@@ -2,6 +2,7 @@ package pairfile
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -44,6 +45,7 @@ func (l *lines) pair(parse func(first string) (key, value string, err error)) (P
 	}
 	first := l.number
 	key, value, err := parse(text)
+	err = cmp.Or(checkUnjoined(text), err)
 	switch {
 	case l.err != nil && !errors.Is(l.err, io.EOF):
 		return Pair{}, l.err

@@ -98,14 +98,19 @@ func (j *objects) queue(o *Options, raw json.RawMessage, members []member, line 
 	} else if err == nil {
 		pair, err = o.pair(raw, members)
 	}
-	isChosen := e == nil && o.Key+o.Value != "" // the user has said which fields count
-	if err == nil && !isChosen {
+	isWhole, isDumped := o.Key != "" && o.Value == "", has(members, "mod_revision")
+	switch {
+	case err != nil:
+	case e != nil || o.Key+o.Value == "":
 		err = o.checkMembers(members, key, value)
+	case !isWhole: // the user has said which fields count
+		isData := func(m member) bool { return !isOfKey(m.name) }
+		rest := slices.DeleteFunc(slices.Clone(members), isData)
+		err = o.checkMembers(rest, cmp.Or(o.Key, key), o.Value)
 	}
 	if err != nil {
 		return err
 	}
-	isWhole, isDumped := o.Key != "" && o.Value == "", has(members, "mod_revision")
 	if e == nil && o.Base64 == "" && !isWhole && !isDumped {
 		j.doubt.add(find(members, cmp.Or(o.Value, value)))
 	}

@@ -162,7 +162,7 @@ func (t *table) next() (Pair, error) {
 		}
 		line, _ := t.csv.FieldPos(0)
 		line += t.before
-		if err := checkText(row...); err != nil {
+		if err := cmp.Or(checkUnjoined(row[0]), checkText(row...)); err != nil {
 			return Pair{}, fmt.Errorf("line %d: %w", line, err)
 		}
 		spaced := t.spaces(row)
@@ -178,14 +178,14 @@ func (t *table) next() (Pair, error) {
 	}
 }
 
-// checkCells refuses cells that would be lost, unless the user has chosen the columns.
+// checkCells refuses cells that would be lost.
 func (t *table) checkCells(row []string) error {
 	l := &t.layout
-	if l.value < 0 || t.options.Value != "" {
+	if l.value < 0 {
 		return nil
 	}
 	for i, name := range l.header[:min(len(l.header), len(row))] {
-		if i == l.key || i == l.value {
+		if i == l.key || i == l.value || t.options.Value != "" && !isOfKey(name) {
 			continue
 		}
 		if err := t.options.checkUnused(cmp.Or(name, strconv.Itoa(i+1)), row[i]); err != nil {

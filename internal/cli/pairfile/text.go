@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -44,7 +45,14 @@ func decode(r io.Reader, name string) (*bufio.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	in = bufio.NewReaderSize(notation.Decoder(unmarked).Reader(in), sampleBytes)
+	begins := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
+	isUTF8 := begins(markUTF8) || unmarked == encoding.Nop &&
+		!begins("\xff\xfe") && !begins("\xfe\xff")
+	text := notation.Decoder(unmarked).Reader(in)
+	if !isUTF8 {
+		text = transform.NewReader(text, &undamaged{})
+	}
+	in = bufio.NewReaderSize(text, sampleBytes)
 	head, err = in.Peek(sampleBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -93,6 +101,23 @@ func plainName(name string) string {
 	}, strings.ToLower(name))
 }
 
+// undamaged refuses the U+FFFD that a decoder puts in place of bytes that it can't convert.
+type undamaged struct {
+	transform.NopResetter
+	lines int
+}
+
+// Transform implements transform.Transformer.
+func (u *undamaged) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	written, read, err = encoding.UTF8Validator.Transform(dst, src, atEOF) // whole characters
+	before, _, found := bytes.Cut(dst[:written], []byte("\ufffd"))
+	if u.lines += bytes.Count(before, []byte{'\n'}); found {
+		return 0, 0, fmt.Errorf("line %d has bytes that are no character in the file's encoding: "+
+			"it is cut off or damaged, or has another encoding", u.lines+1)
+	}
+	return written, read, err
+}
+
 // returns converts carriage returns to line feeds, if only the former end lines.
 type returns struct{ from io.Reader }
 
@@ -114,6 +139,15 @@ func checkText(texts ...string) error {
 			return choice("encoding", "%q is not UTF-8: say which encoding the file has",
 				shortened(text))
 		}
+	}
+	return nil
+}
+
+// checkUnjoined refuses a line or row that begins with a byte order mark.
+func checkUnjoined(text string) error {
+	if strings.HasPrefix(text, markUTF8) {
+		return errors.New("it begins with a byte order mark (U+FEFF), as where two files were " +
+			"joined: remove the mark, or load each file by itself")
 	}
 	return nil
 }
