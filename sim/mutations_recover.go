@@ -12,7 +12,7 @@ var recoverMutations = []mutation{
 	},
 	{
 		"recover-without-jump", "internal/core/recovery/plan.go",
-		"r.Revision+RevisionsSkipped", "r.Revision",
+		"Skip(r.Revision, floor)", "r.Revision",
 	},
 	{
 		"recover-without-flush", "internal/core/recovery/apply.go",

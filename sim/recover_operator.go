@@ -107,7 +107,7 @@ func (r *recoveryRun) makePlan() *recovery.Plan {
 			reports = append(reports, all[i])
 		}
 	}
-	plan, err := recovery.NewPlan(reports, lost)
+	plan, err := recovery.NewPlan(reports, lost, 0)
 	if errors.Is(err, recovery.ErrNoSystemShard) {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (r *recoveryRun) recoverByPlan() *recovery.Plan {
 func (r *recoveryRun) recoverAlone() *recovery.Plan {
 	reports := r.readReports()
 	for _, i := range r.rng.Perm(len(reports)) {
-		plan, err := recovery.NewPlanAlone(reports[i])
+		plan, err := recovery.NewPlanAlone(reports[i], 0)
 		if errors.Is(err, recovery.ErrNoSystemShard) {
 			continue
 		}

@@ -51,10 +51,14 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	if snap.Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
 	}
-	if cause != nil && !errors.Is(cause, errDiverged) && !s.knowsHistory() && snap.looksBumped() {
-		cause = diverged("%v, and no write since is left", cause)
-		if !s.link.record.mayGiveUpKeys(head) {
-			return s.keepKeys(ctx, cause)
+	if cause != nil && !errors.Is(cause, errDiverged) {
+		switch err := s.checkCompacted(ctx, snap); {
+		case errors.Is(err, errDiverged) && s.link.record.mayGiveUpKeys(head):
+			cause = err
+		case errors.Is(err, errDiverged):
+			return s.keepKeys(ctx, err)
+		case err != nil:
+			return err
 		}
 	}
 	if cause == nil {

@@ -132,6 +132,32 @@ func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
 	return err
 }
 
+// checkCompacted returns errDiverged if the snapshot of a source that has compacted past the
+// position does not continue the keys here. What it still has from before must be here too.
+func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
+	if !s.knowsHistory() && snap.looksBumped() {
+		return diverged("it has compacted past revision %d, and no write since is left",
+			int64(s.position))
+	}
+	for _, theirs := range []kv.KeyValue{snap.changed, snap.created} {
+		if theirs.Key == nil || snap.Compacted <= s.position {
+			continue
+		}
+		own, err := s.Node.Range(ctx,
+			kv.RangeRequest{Range: kv.PointRange(theirs.Key), KeysOnly: true})
+		switch {
+		case err != nil:
+			return err
+		case own.Revision != s.position:
+			return errSuperseded
+		case len(own.KVs) == 0, own.KVs[0].CreateRevision != theirs.CreateRevision,
+			theirs.ModRevision <= s.position && own.KVs[0].ModRevision != theirs.ModRevision:
+			return diverged("it had other keys at revision %d", int64(s.position))
+		}
+	}
+	return nil
+}
+
 // continuity is how far the source is known to continue the follower's history.
 type continuity int
 

@@ -130,6 +130,9 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(d.Missing, l.hasMirrored) && l.record.forwards() {
+		return l.keepTenants(ctx)
+	}
 	users, history := own.Adopt(&c.Users), interrupted
 	if !d.IsEmpty() || !users.Same(&own.Tables) {
 		if history, err = l.admitUsers(ctx, own, &users); err != nil {
@@ -138,6 +141,13 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 	}
 	// Rights are revoked even if a tenant fails. Its users have none until it is here.
 	return cmp.Or(l.changeTenants(ctx, d, history), s.openTenants(ctx), own.store(ctx, &users))
+}
+
+// hasMirrored reports whether a tenant has come from the source since the last copy. The others
+// were given up with the keys of that time.
+func (l link) hasMirrored(shard kv.ShardID) bool {
+	entry := l.store.shardMap().Shard(shard)
+	return entry != nil && entry.Tenant.Origin == l.record.origin()
 }
 
 func (l link) changeTenants(ctx context.Context, d *tenancy.Difference, history continuity) error {

@@ -12,8 +12,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// ForcedBump is how many revisions a forced promotion skips.
+// ForcedBump is how many revisions a forced promotion skips if the time is of no use.
 const ForcedBump = kv.ForcedBump
+
+// forcedSkipMin is the least that it skips. Watches notice a forced promotion by that.
+const forcedSkipMin kv.Revision = 100_000
 
 // Request asks for a promotion.
 type Request struct {
@@ -146,7 +149,7 @@ func (s *Store) complete(
 		result.Obstacles = s.verdict(r).Obstacles
 	}
 	if result.Loss != nil {
-		result.Loss.RaisedTo = result.Revision + ForcedBump
+		result.Loss.RaisedTo = cmp.Or(r.raisedTo(), s.skipFrom(result.Revision))
 		result.Revision = result.Loss.ofSource(result.Revision)
 		result.FencedTenants = s.fencedTenants(ctx)
 	}
@@ -320,6 +323,7 @@ func (s *Store) promoted(r *record, source kv.SourceFence) record {
 	next.Mode, next.StartedOver, next.Left = wire.ModePrimary, "", source
 	next.Stays, next.IDs = s.situation(r).settings(), s.ownIDs(r)
 	next.PromotedAt, next.Differs, next.StartOver = s.cfg.Runtime.Now(), false, false
+	next.LacksTenant = false
 	return next
 }
 
@@ -370,6 +374,23 @@ func (s *session) getRest(ctx context.Context) error {
 	return s.drainTenants(ctx, s.link.record.Fence)
 }
 
+// skipFrom returns where a promotion that is forced now goes on. It is the revision of the time, as
+// after a restore, since the source may have been restored meanwhile.
+func (s *Store) skipFrom(last kv.Revision) kv.Revision {
+	if floor := s.revisionOfTime(); last < floor {
+		return max(floor, last+forcedSkipMin)
+	}
+	return last + ForcedBump
+}
+
+// raisedTo returns 0 until a forced promotion has recorded where it goes on.
+func (r *record) raisedTo() kv.Revision {
+	if r.Last == 0 {
+		return 0
+	}
+	return cmp.Or(r.RaisedTo, r.Last+ForcedBump)
+}
+
 // force skips and compacts all revisions that clients may have seen at the source, and makes the
 // cluster a primary.
 func (d *driver) force(ctx context.Context, r *record) error {
@@ -382,12 +403,12 @@ func (d *driver) force(ctx context.Context, r *record) error {
 		if d.tenant != nil { // until nodes without a replica pass no more writes on: see refresh
 			d.cfg.Runtime.Sleep(ctx, pollPause)
 		}
-		next.Last = position
+		next.Last, next.RaisedTo = position, d.skipFrom(position)
 		_, err = d.write(ctx, next)
 		return err
 	}
 	s := session{driver: d, link: link{store: d.Store, record: r}, position: position}
-	s.batch.through = r.Last + ForcedBump
+	s.batch.through = r.raisedTo()
 	if err = s.flush(ctx); err == nil {
 		err = s.compact(ctx, s.position)
 	}

@@ -53,16 +53,25 @@ func (s *Store) raiseRevisions(ctx context.Context) error {
 var errNoTime = errors.New("most nodes' clocks must agree, and show today's date. Set them, or " +
 	"restore again with a --bump-revision")
 
+// revisionOfTime returns kv.RevisionOfTime, or 0 unless most nodes agree on a plausible time.
+func (s *Store) revisionOfTime() kv.Revision {
+	now, agreed := cmp.Or(s.cfg.Cluster, s).cfg.Time()
+	if floor := kv.RevisionOfTime(now); agreed && floor <= kv.BumpMax/2 {
+		return floor
+	}
+	return 0
+}
+
 // chooseRevisions records the first revision of each tenant, unless the map has them.
 func (s *Store) chooseRevisions(ctx context.Context) error {
 	raise := s.shardMap().Raising()
 	if raise == nil || raise.To != nil {
 		return nil
 	}
-	now, agreed := s.cfg.Time()
-	if floor := kv.RevisionOfTime(now); !agreed || floor == 0 || floor > kv.BumpMax/2 {
+	if s.revisionOfTime() == 0 {
 		return errNoTime
 	}
+	now, _ := s.cfg.Time()
 	tenants := []kv.ShardID{kv.DefaultTenant}
 	for _, shard := range s.tenantsWith(func(t *placement.Tenant) bool { return !t.Lost }) {
 		tenants = append(tenants, shard.ID)

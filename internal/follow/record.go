@@ -52,6 +52,9 @@ type record struct {
 	// same since. StartOver means that the operator has then asked for a new copy.
 	Differs   bool `json:"differs,omitempty"`
 	StartOver bool `json:"start_over,omitempty"`
+	// LacksTenant means that the source was found without a tenant that nobody has deleted. Then
+	// the histories differ even if the keys are equal.
+	LacksTenant bool `json:"lacks_tenant,omitempty"`
 	// Overtaken means that another follower has fenced the source, whose keys may then be stale.
 	Overtaken bool `json:"overtaken,omitempty"`
 
@@ -72,6 +75,8 @@ type record struct {
 	// held writes.
 	Last        kv.Revision `json:"last,omitempty"`
 	PauseMillis int64       `json:"pause_ms,omitempty"`
+	// RaisedTo is where a forced promotion goes on. It is set with Last, but not by 0.4.0.
+	RaisedTo kv.Revision `json:"raised_to,omitempty"`
 	// Loss is what was known when the promotion was forced.
 	Loss *Loss `json:"loss,omitempty"`
 	// Left is what was last seen of a primary's old source.

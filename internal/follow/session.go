@@ -122,7 +122,7 @@ func (s *session) checkSource(ctx context.Context, head Head) (err error) {
 		if _, err = s.link.Txn(ctx, probe); err != nil {
 			return fmt.Errorf("the cluster of --follow is not promoted yet: %w", err)
 		}
-		err = s.checkConfirmed(ctx, s.link, r)
+		err = s.checkSuccessor(ctx, s.link, r)
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 		next.Fence, next.ServedWith = 0, nil
 	}
 	next.Mode, next.Session = mode, s.cfg.Runtime.Random()
-	next.Differs, next.StartOver = false, false
+	next.Differs, next.StartOver, next.LacksTenant = false, false, false
 	if s.history.ID != 0 || mode == wire.ModeCopying { // a node of 0.4.0 tells none
 		s.setHistory(&next, s.history)
 	}
@@ -151,6 +151,9 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 	}
 	if own := s.link.record.History; own.Differs(s.history) {
 		return diverged("it has the history %v, and this %s has %v", s.history.ID, s.noun(), own.ID)
+	}
+	if s.link.record.LacksTenant {
+		return errLacksTenant
 	}
 	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
 	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {

@@ -20,6 +20,9 @@ type snapshot struct {
 	versionBytes int64
 	// next is the revision of the first version after the reader's position, 0 for none.
 	next kv.Revision
+	// changed and created are the keys that were last changed, and last created, up to the
+	// reader's position. They have no values.
+	changed, created kv.KeyValue
 }
 
 func readSnapshot(
@@ -36,10 +39,27 @@ func readSnapshot(
 			if snap.next == 0 && v.ModRevision > position {
 				snap.next = v.ModRevision
 			}
+			snap.noteWitness(v, position)
 			return ctx.Err()
 		},
 	})
 	return snap, err
+}
+
+func (snap *snapshot) noteWitness(v *etcdfile.Version, position kv.Revision) {
+	if v.Deleted {
+		return
+	}
+	note := func(as *kv.KeyValue) {
+		as.Key = append(as.Key[:0], v.Key...)
+		as.CreateRevision, as.ModRevision = v.CreateRevision, v.ModRevision
+	}
+	if snap.changed.ModRevision < v.ModRevision && v.ModRevision <= position {
+		note(&snap.changed)
+	}
+	if snap.created.CreateRevision < v.CreateRevision && v.CreateRevision <= position {
+		note(&snap.created)
+	}
 }
 
 // looksBumped reports whether no write is left from between the reader's position and the

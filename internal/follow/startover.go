@@ -71,6 +71,19 @@ func (s *session) keepKeys(ctx context.Context, cause error) error {
 	return fmt.Errorf("%s. %s", cause.Error(), s.adviceOnOtherHistory())
 }
 
+var errLacksTenant = diverged("it lacks a tenant that nobody has deleted")
+
+// keepTenants ends the session, and makes the next ones keep all that is here.
+func (l link) keepTenants(ctx context.Context) error {
+	r, err := l.store.read(ctx)
+	if err == nil && r.forwards() && r.Generation == l.record.Generation && !r.LacksTenant {
+		next := r.calledOff(errLacksTenant.Error())
+		next.Differs, next.LacksTenant, next.Session = true, true, 0
+		_, err = l.store.write(ctx, next)
+	}
+	return cmp.Or(err, errLacksTenant)
+}
+
 func (s *Store) adviceOnOtherHistory() string {
 	return fmt.Sprintf("This %s keeps its keys. To serve them, stop the source and run %s "+
 		"--force. To save them to a file and copy the source, run %[2]s --start-over",
@@ -102,6 +115,9 @@ func (s *Store) recordStartOver(ctx context.Context, always bool) (bool, error) 
 		r, err := s.read(ctx)
 		if err != nil || !r.forwards() || !r.Differs && !always {
 			return false, err
+		}
+		if r.StartOver { // another record would end the session that copies
+			return true, nil
 		}
 		next := *r
 		next.StartOver, next.Session = true, 0

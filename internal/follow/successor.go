@@ -101,18 +101,24 @@ var errUnconfirmed = kv.Invalid("the cluster at --follow was promoted by force w
 	"there, which saves them to a file, or move its data directories aside. If that was a drill, " +
 	"stop that cluster. " + adviceToDisarm)
 
-// checkConfirmed returns errUnconfirmed if only a setting that was left in would make a cluster
-// give up its keys. One that served after a forced promotion is not lost, and may have all clients.
-func (s *Store) checkConfirmed(ctx context.Context, successor Source, r *record) error {
-	if !overlap(r.ServedWith, s.cfg.Endpoints) {
-		return nil
-	}
-	theirs, err := askLineage(ctx, successor.Range)
-	if err == nil && theirs.Forced && !theirs.Confirmed {
+// checkSuccessor returns an error if a fenced cluster would give up its keys for a cluster that has
+// never taken over, or only by a setting that was left in. One that served after a forced promotion
+// is not lost, and may have all clients.
+func (s *Store) checkSuccessor(ctx context.Context, successor Source, r *record) error {
+	switch theirs, err := askLineage(ctx, successor.Range); {
+	case err != nil:
+		return err
+	case theirs.Fence == 0 && theirs.History.Differs(s.ownHistory(r)):
+		return errSuccessorReplaced
+	case theirs.Forced && !theirs.Confirmed && overlap(r.ServedWith, s.cfg.Endpoints):
 		return errUnconfirmed
 	}
-	return err
+	return nil
 }
+
+var errSuccessorReplaced = kv.Invalid("the cluster of --follow has come up empty, or was " +
+	"restored, since it took over. This cluster keeps its keys. To serve them, stop the other " +
+	"one and run miruvor alarm disarm. To give them up, move the data directories aside")
 
 // noteLateWrites returns the record with ServedWith set, if the cluster took writes between a
 // forced promotion and this start. That compares two clusters' clocks; if they mislead, the keys
@@ -153,7 +159,7 @@ func (d *driver) followSuccessor(ctx context.Context, r *record) error {
 	if !hasRaised(ctx, source, r.Fence) {
 		return errNotSuccessor
 	}
-	if err := d.checkConfirmed(ctx, source, r); err != nil {
+	if err := d.checkSuccessor(ctx, source, r); err != nil {
 		return err
 	}
 	for _, shard := range d.tenantsWith(isNoJob) {

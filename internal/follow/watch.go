@@ -89,7 +89,7 @@ func (w *stream) Next(ctx context.Context) (kv.WatchResponse, error) {
 	}
 	_, _ = w.store.refresh(w.ctx) // a watch outlasts the loss of a quorum
 	r, err := w.store.current(w.ctx)
-	if err == nil && r.forwards() && resp.Revision-w.last >= ForcedBump {
+	if err == nil && r.forwards() && resp.Revision-w.last >= forcedSkipMin {
 		r, err = w.store.read(w.ctx) // the node may not have heard of the forced promotion
 	}
 	if w.last = max(w.last, resp.Revision); err != nil || r.Generation != opened.Generation {

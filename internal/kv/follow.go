@@ -47,7 +47,7 @@ type FollowStatus struct {
 	SourceRenewals int         `json:"source_renewals,omitempty"`
 }
 
-// ForcedBump is how many revisions a forced promotion skips: more than the source can be ahead.
+// ForcedBump is more revisions than a source can be ahead of its follower by its own writes.
 const ForcedBump Revision = 1_000_000_000
 
 // Verdict says whether a follower could be promoted now, and what that would lose.

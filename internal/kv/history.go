@@ -18,7 +18,8 @@ type History struct {
 	// Parent is the history from which the first keys have come, 0 for none or an unknown one.
 	Parent HistoryID `json:"parent,string,omitempty"`
 	// The history has all that its parent had at the revision LeftAt of the default tenant, and at
-	// the Unix time LeftAtSeconds. They are 0 if that is not known.
+	// the Unix time LeftAtSeconds. They are 0 if that is not known. A restore has no time, and so
+	// includes nothing: it may be a drill, beside a parent that goes on.
 	LeftAt        Revision `json:"left_at_revision,omitempty"`
 	LeftAtSeconds int64    `json:"left_at_seconds,omitempty"`
 }
@@ -65,4 +66,14 @@ func RevisionAfter(rev Revision, then, now time.Time) Revision {
 		return floor
 	}
 	return rev + max(floor-RevisionOfTime(then), RestoreBumpMin)
+}
+
+// SkipFrom returns where a store goes on that skips some revisions after last. It stops at floor,
+// the RevisionOfTime of now, if that comes sooner: no lost node has got that far, and a later
+// restore has to get above the result.
+func SkipFrom(last, skipped, floor Revision) Revision {
+	if last < floor {
+		return min(last+skipped, floor)
+	}
+	return last + skipped
 }

@@ -43,7 +43,7 @@ func recoverByPlan(dir string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := recovery.NewPlan([]*recovery.Report{report}, []string{"n2"})
+	plan, err := recovery.NewPlan([]*recovery.Report{report}, []string{"n2"}, 0)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
@@ -134,8 +135,10 @@ func TestForcedPromotion(t *testing.T) {
 	b.stop()
 	lost := a.put("lost")
 	a.stop()
+	restoredNow := kv.RevisionOfTime(time.Now())
 	result := b.start().promote(follow.Request{Force: true})
-	if result.Revision != last || result.Loss == nil || b.put("new") != last+follow.ForcedBump+1 {
+	if result.Revision != last || result.Loss == nil || b.put("new") != result.Loss.RaisedTo+1 ||
+		result.Loss.RaisedTo < restoredNow || result.Loss.RaisedTo > kv.RevisionOfTime(time.Now()) {
 		t.Errorf("promoted with %+v, and has %v", result, b.list(0))
 	}
 	watch := b.watch(lost + 1)

@@ -3,6 +3,7 @@ package server_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -118,7 +119,8 @@ func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
 func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 	t.Parallel()
 	a, backups := newCluster(t, "a").start(), t.TempDir()
-	at := a.put("shared")
+	lease := must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 60})).ID
+	at := must(a.tryPut("shared", lease))
 	file, b := a.backUp(), newCluster(t, "b").follows(a).start()
 	a.loseTo(b)
 	a.follows(b).config.BackupTo, a.config.BackupEvery = backups, time.Second
@@ -127,7 +129,7 @@ func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 	if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), "--follow") {
 		t.Errorf("a restored cluster with the settings of a standby starts with: %v", err)
 	}
-	a.config.Join = []string{b.config.Peer}
+	a.config.Join, a.config.AdvertiseClient = []string{b.config.Peer}, b.config.Client
 	st := must(a.restore(file, repair.Backup{ReadOnly: true}).start().Status(t.Context()))
 	_, err = a.tryPut("drill", 0)
 	if got := a.list(0); got.Count != 1 || got.Revision != at+1 || !errors.Is(err, kv.ErrInvalid) {
@@ -135,5 +137,11 @@ func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 	}
 	if st.Follow != nil || st.Backups != nil || len(must(os.ReadDir(backups))) > 0 {
 		t.Errorf("it follows %+v, and makes the backups %+v", st.Follow, st.Backups)
+	}
+	if strings.Contains(fmt.Sprint(st.Nodes), b.config.Client) {
+		t.Errorf("it sends clients to production: %+v", st.Nodes)
+	}
+	if left := must(a.LeaseTimeToLive(t.Context(), lease, false)).TTL; left < 24*3600 {
+		t.Errorf("the key goes in %d seconds", left)
 	}
 }

@@ -106,6 +106,7 @@ func (c *cluster) start(n *sim.Node) {
 	cfg := follow.Config{
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w.newClock(),
 		Log:     slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
+		Time:    func() (time.Time, bool) { return w.Now(), true },
 		Renewed: func(context.Context) []kv.LeaseID { return nil },
 		Dial: func(to follow.Address) (follow.Source, error) {
 			return troubled{&source{w: w, from: c}, to.Guard}, nil

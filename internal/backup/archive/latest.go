@@ -79,24 +79,25 @@ func errForked(where string, ends [][]File) error {
 		case h.Parent != 0:
 			origin = "recovered"
 		}
-		lines = append(lines, fmt.Sprintf("  %s\n    the newest of %d, of a cluster that was %s",
+		lines = append(lines, fmt.Sprintf("%s, the newest of %d of a cluster that was %s",
 			last.Name, len(group), origin))
 	}
 	slices.Sort(lines)
-	return fmt.Errorf("%s has backups of several clusters, or of histories that have forked, as "+
-		"after a drill. Each may have writes that the others lack, so append the name of one to "+
-		"the address:\n%s", where, strings.Join(lines, "\n"))
+	return fmt.Errorf("%s has backups of several clusters or histories, as after a restore or "+
+		"a drill. Each may have writes that the others lack, so append the name of one to "+
+		"the address: %s", where, strings.Join(lines, "; "))
 }
 
-// newestOf returns the newest backup of one history. A standby's may be later than its source's,
-// and yet behind it.
+// newestOf returns the newest backup of one history, unless an earlier one is ahead of it.
 func newestOf(where string, files []File) (File, error) {
 	last := files[len(files)-1]
 	for _, f := range slices.Backward(files) {
 		switch {
 		case f.Revision <= last.Revision:
 		case f.Cluster != last.Cluster || f.Founding != last.Founding && f.Founding != 0:
-			last = f
+			return File{}, fmt.Errorf("%s in %s is the newest backup, but another cluster's %s has "+
+				"a higher revision. Both may have taken writes, so append the name of one to the "+
+				"address", last.Name, where, f.Name)
 		case last.Time.After(time.Now()):
 			return File{}, fmt.Errorf("%s in %s is dated in the future, and is not the newest "+
 				"backup. Choose one from miruvor backup list, such as %s", last.Name, where, f.Name)

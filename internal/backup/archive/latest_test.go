@@ -25,16 +25,18 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		return f
 	}
 	first, second := file(production, root, 1, 10), file(production, root, 2, 20)
-	again := child(restored, root, 20, 2)
+	again := kv.History{ID: restored, Parent: production, LeftAt: 20}
 	forced := child(9, root, 25, 2)
 	continued := file(restored, again, 4, 900)
 	for name, c := range map[string]struct {
 		files []File
 		want  int // -1 is a refusal
 	}{
-		"a restore of the last backup": {[]File{first, second, continued}, 2},
-		"two restores in a row": {
-			[]File{second, continued, file(drill, child(drill, again, 900, 4), 5, 990)}, 2,
+		"a restore of the last backup": {[]File{first, second, continued}, -1},
+		"the parent is deleted":        {[]File{continued}, 0},
+		"two forced promotions in a row": {
+			[]File{second, file(standby, forced, 4, 900), file(drill, child(8, forced, 900, 4), 5, 990)},
+			2,
 		},
 		"a drill with an old backup": {
 			[]File{first, second, file(drill, child(drill, root, 10, 1), 3, 900)}, -1,
@@ -47,8 +49,8 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		"a recovery": {
 			[]File{first, file(production, kv.History{ID: 9, Parent: production}, 2, 900)}, -1,
 		},
-		"a standby that lags": {[]File{first, second, file(standby, root, 3, 15)}, 1},
-		"a planned switch":    {[]File{first, second, file(standby, root, 3, 30)}, 2},
+		"two primaries":    {[]File{first, second, file(standby, root, 3, 15)}, -1},
+		"a planned switch": {[]File{first, second, file(standby, root, 3, 30)}, 2},
 		"a forced promotion": {
 			[]File{second, file(standby, root, 3, 25), file(standby, forced, 4, 900)}, 2,
 		},
@@ -73,16 +75,15 @@ func TestOutdatedClusterMakesNoBackup(t *testing.T) {
 	behind := func(loss *kv.LossBound) *kv.FollowStatus {
 		return &kv.FollowStatus{State: kv.Following, Verdict: &kv.Verdict{Loss: loss}}
 	}
-	plan := Plan{Every: time.Hour}
 	for f, want := range map[*kv.FollowStatus]bool{
-		nil:                                  false,
-		{State: kv.Primary}:                  false,
-		{State: kv.Fenced}:                   true,
-		behind(&kv.LossBound{Seconds: 3500}): false,
-		behind(&kv.LossBound{Seconds: 3700}): true,
-		behind(nil):                          true,
+		nil:                                false,
+		{State: kv.Primary}:                false,
+		{State: kv.Fenced}:                 true,
+		behind(&kv.LossBound{Seconds: 5}):  false,
+		behind(&kv.LossBound{Seconds: 15}): true,
+		behind(nil):                        true,
 	} {
-		if got := plan.whyOutdated(f); (got != "") != want {
+		if got := whyOutdated(f); (got != "") != want {
 			t.Errorf("%+v: %q", f, got)
 		}
 	}

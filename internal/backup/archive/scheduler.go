@@ -99,7 +99,7 @@ type Scheduler struct {
 	bytes       int64
 	running     bool
 	problem     string
-	// outdated is the last result of Plan.whyOutdated. It is no fault of this node.
+	// outdated is the last result of whyOutdated. It is no fault of this node.
 	outdated string
 	// failed counts the failures since the last success, failures all.
 	failed, failures int64
@@ -272,11 +272,11 @@ func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) 
 	}
 }
 
-// noteOutdated reports whether Plan.whyOutdated keeps the cluster from making a backup.
+// noteOutdated reports whether whyOutdated keeps the cluster from making a backup.
 func (s *Scheduler) noteOutdated(f *kv.FollowStatus) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.outdated = s.plan.whyOutdated(f)
+	s.outdated = whyOutdated(f)
 	return s.outdated != ""
 }
 
@@ -429,18 +429,17 @@ func wasCopying(before, after *kv.Status) bool {
 		(!before.Ready || !after.Ready || a.StartedOver != b.StartedOver)
 }
 
-// followerLagMax is how far a standby may be behind its source beyond one interval of backups.
+// followerLagMax is how far a standby may be behind its source when it makes a backup.
 const followerLagMax = 10 * time.Second
 
-// whyOutdated says why a backup would look more current than its keys are, or returns "". A standby
-// that has lost its source still makes the one backup that has its last writes.
-func (p *Plan) whyOutdated(f *kv.FollowStatus) string {
+// whyOutdated says why a backup would look more current than its keys are, or returns "".
+func whyOutdated(f *kv.FollowStatus) string {
 	switch {
 	case f == nil:
 	case f.State == kv.Fenced:
 		return "the cluster is fenced, so its keys are out of date"
 	case f.Verdict == nil:
-	case f.Verdict.Loss == nil || f.Verdict.Loss.Seconds > (p.Every+followerLagMax).Seconds():
+	case f.Verdict.Loss == nil || f.Verdict.Loss.Seconds > followerLagMax.Seconds():
 		return "the cluster is behind its source, so its keys are out of date"
 	}
 	return ""

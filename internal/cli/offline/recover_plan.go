@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +59,7 @@ error. Each member of the cluster must have a report, or be named with --lost.`,
 				}
 				reports = append(reports, report)
 			}
-			plan, err := recovery.NewPlan(reports, lost)
+			plan, err := recovery.NewPlan(reports, lost, kv.RevisionOfTime(time.Now()))
 			if err != nil {
 				return err
 			}

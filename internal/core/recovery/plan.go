@@ -65,6 +65,9 @@ const (
 	idsSkipped = 1 << 20
 )
 
+// Skip returns the revision that follows a survivor's last one. floor is that of kv.SkipFrom.
+func Skip(last, floor kv.Revision) kv.Revision { return kv.SkipFrom(last, RevisionsSkipped, floor) }
+
 // Count returns how many recoveries a cluster has had, by the versions that its map has skipped.
 func Count(m *placement.Map) uint64 { return m.Version() / idsSkipped }
 
@@ -73,8 +76,8 @@ var ErrNoSystemShard = kv.Invalid("there is no replica of the system shard (shar
 	"the users and the leases: recover with a node that has one, or restore a backup")
 
 // NewPlan returns the plan for the survivors' reports. lost has the names or IDs of all other
-// members. Its errors are kv.ErrInvalid.
-func NewPlan(reports []*Report, lost []string) (*Plan, error) {
+// members. floor is that of kv.SkipFrom. Its errors are kv.ErrInvalid.
+func NewPlan(reports []*Report, lost []string, floor kv.Revision) (*Plan, error) {
 	if len(reports) == 0 {
 		return nil, ErrNoSystemShard
 	}
@@ -85,11 +88,13 @@ func NewPlan(reports []*Report, lost []string) (*Plan, error) {
 	if err := cmp.Or(checkReports(reports, m), checkLost(reports, m, lost)); err != nil {
 		return nil, err
 	}
-	return plan(reports, m)
+	return plan(reports, m, floor)
 }
 
 // NewPlanAlone returns the plan in which one node survives, even if it has left its cluster.
-func NewPlanAlone(r *Report) (*Plan, error) { return plan([]*Report{r}, &r.Map) }
+func NewPlanAlone(r *Report, floor kv.Revision) (*Plan, error) {
+	return plan([]*Report{r}, &r.Map, floor)
+}
 
 // ID identifies the plan.
 func (p *Plan) ID() string { return sum(p) }
@@ -112,15 +117,16 @@ type planner struct {
 	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
 	epoch        uint64
 	firstReplica kv.ReplicaID
+	floor        kv.Revision
 }
 
-func plan(reports []*Report, old *placement.Map) (*Plan, error) {
+func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, error) {
 	sources := findSources(reports)
 	system := sources[kv.SystemShard]
 	if system == nil {
 		return nil, ErrNoSystemShard
 	}
-	p := newPlanner(reports, old)
+	p := newPlanner(reports, old, floor)
 	p.add(system, kv.SystemShard, kv.Range{})
 	for _, s := range rankSources(sources, old) {
 		p.addNewestKeys(s)
@@ -152,27 +158,28 @@ func (p *planner) markGap(sources map[kv.ShardID]*source) {
 	}
 }
 
-func newPlanner(reports []*Report, old *placement.Map) *planner {
+func newPlanner(reports []*Report, old *placement.Map, floor kv.Revision) *planner {
 	p := &planner{
 		old: old, entries: old.ByID(), reported: map[kv.ShardID]bool{},
 		lastShard: old.NewShardID() - 1, lastTenant: old.System.LastTenant,
-		logged: map[kv.NodeID]*placement.Map{},
+		logged: map[kv.NodeID]*placement.Map{}, floor: floor,
 	}
+	var skips []kv.Revision
 	p.Reports, p.Splits = map[kv.NodeID]string{}, map[kv.ShardID][]placement.Split{}
 	for _, r := range reports {
 		p.Reports[r.Identity.Node] = sum(r)
-		p.Revision = max(p.Revision, r.Revision+RevisionsSkipped)
+		p.Revision = max(p.Revision, Skip(r.Revision, floor))
 		p.lastShard, p.lastTenant = max(p.lastShard, r.LastShard), max(p.lastTenant, r.LastTenant)
 		p.logged[r.Identity.Node] = r.Logged
 		for _, rep := range r.Replicas {
-			p.reported[rep.Shard] = true
+			p.reported[rep.Shard], skips = true, append(skips, Skip(rep.Revision, floor))
 			p.epoch = max(p.epoch, rep.MemberEpoch+idsSkipped)
 			p.firstReplica = max(p.firstReplica, rep.NextReplica+idsSkipped)
 		}
 	}
 	// Make the epoch depend on the plan: if two nodes apply different plans, one of them
 	// stops (CheckApplied).
-	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % idsSkipped
+	p.epoch += uint64(crc32.ChecksumIEEE(marshal([]any{p.Reports, p.Revision, skips}))) % idsSkipped
 	return p
 }
 

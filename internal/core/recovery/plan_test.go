@@ -147,7 +147,7 @@ func TestPlans(t *testing.T) {
 	for name, c := range plans {
 		t.Run(name, func(t *testing.T) {
 			reports, lost := reportsOf(t, c.nodes...), []string{"n1", "n2", "3"}[len(c.nodes):]
-			p, err := NewPlan(reports, lost)
+			p, err := NewPlan(reports, lost, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -155,7 +155,7 @@ func TestPlans(t *testing.T) {
 				t.Errorf("got  %s\nwant %s\nnodes %v", got, c.want, p.Map.Nodes)
 			}
 			slices.Reverse(reports)
-			if again, err := NewPlan(reports, lost); err != nil || again.ID() != p.ID() {
+			if again, err := NewPlan(reports, lost, 0); err != nil || again.ID() != p.ID() {
 				t.Errorf("another order of the reports gives another plan: %v", err)
 			}
 		})
@@ -163,8 +163,8 @@ func TestPlans(t *testing.T) {
 }
 
 func TestPlansHaveDifferentEpochs(t *testing.T) {
-	first, err1 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 5)})[0])
-	second, err2 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 6)})[0])
+	first, err1 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 5)})[0], 0)
+	second, err2 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 6)})[0], 0)
 	if err1 != nil || err2 != nil || first.Shards[0].MemberEpoch == second.Shards[0].MemberEpoch {
 		t.Errorf("nodes with these plans would work together: %v, %v", err1, err2)
 	}
@@ -197,7 +197,7 @@ func TestRefusals(t *testing.T) {
 		if c.change != nil {
 			c.change(reports[0], reports[1])
 		}
-		_, err := NewPlan(reports, strings.Fields(c.lost))
+		_, err := NewPlan(reports, strings.Fields(c.lost), 0)
 		if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("want %q, got %v", c.want, err)
 		}
@@ -219,4 +219,18 @@ func FuzzDecodeReport(f *testing.F) {
 			t.Errorf("%+v, %v", r, err)
 		}
 	})
+}
+
+func TestPlanStaysBelowLaterRestores(t *testing.T) {
+	report := reportsOf(t, replicas{at(1, "-", 5)})[0]
+	last, epochs := report.Revision, map[uint64]bool{}
+	for floor, want := range map[kv.Revision]kv.Revision{
+		last: last + RevisionsSkipped, last + 1e6: last + 1e6, last + 2e6: last + 2e6,
+	} {
+		p, err := NewPlanAlone(report, floor)
+		if err != nil || p.Revision != want || epochs[p.Shards[0].MemberEpoch] {
+			t.Fatalf("with the floor %d it plans %+v, after the epochs %v: %v", floor, p, epochs, err)
+		}
+		epochs[p.Shards[0].MemberEpoch] = true
+	}
 }

@@ -59,8 +59,11 @@ func (p *planner) addTenant(entry placement.Shard, s *source) {
 	shard.RangeEpoch = entry.Epoch
 	if s.state == Empty {
 		shard.Revision = p.Revision + RevisionsUnknown
+		if p.Revision <= p.floor { // as in kv.SkipFrom
+			shard.Revision = min(shard.Revision, p.floor)
+		}
 	} else if s.state != Complete {
-		shard.Revision = s.Revision + RevisionsSkipped
+		shard.Revision = Skip(s.Revision, p.floor)
 		entry.Gap = placement.Gap{After: s.Revision, Until: shard.Revision}
 	}
 	entry.Nodes, entry.Tenant = p.place(&shard.Descriptor, entry.Nodes), entry.Tenant.Recovered()

@@ -33,7 +33,7 @@ func TestEachTenantIsRecoveredByItself(t *testing.T) {
 			r.Map.Tenants = append(r.Map.Tenants, s)
 		}
 	}
-	p, err := NewPlan(reports, []string{"n3"})
+	p, err := NewPlan(reports, []string{"n3"}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestClaimIsRecovered(t *testing.T) {
 			next, _ = tenancy.Cleared(e.ID)(&next)
 			r.Logged = &next
 		}
-		p, err := NewPlan(reports, []string{"n2", "n3"})
+		p, err := NewPlan(reports, []string{"n2", "n3"}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

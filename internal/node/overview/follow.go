@@ -53,7 +53,7 @@ func (t *View) diagnoseFollow() {
 	for _, stray := range f.Strays {
 		t.report("an endpoint of the source is not used: %s", stray)
 	}
-	if len(f.Strays) > 0 {
+	if len(f.Strays) > 0 && f.Problem == "" { // the problem has the advice for a whole source
 		t.advise("Repair that member of the source, or remove it from --follow.")
 	}
 	if f.Problem != "" && f.State == kv.Primary {

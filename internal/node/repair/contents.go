@@ -3,6 +3,7 @@ package repair
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -74,7 +75,7 @@ func planAlone(
 	if err != nil {
 		return Contents{}, nil, err
 	}
-	plan, err := recovery.NewPlanAlone(r)
+	plan, err := recovery.NewPlanAlone(r, floorNow())
 	if err != nil {
 		return Contents{}, nil, err
 	}
@@ -265,3 +266,6 @@ func descriptorIn(entry *raftpb.Entry) (placement.Descriptor, error) {
 	}
 	return placement.DecodeDescriptor(change.GetContext())
 }
+
+// floorNow returns the floor of kv.SkipFrom.
+func floorNow() kv.Revision { return kv.RevisionOfTime(time.Now()) }

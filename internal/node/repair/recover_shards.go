@@ -337,7 +337,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		case s.ID == kv.SystemShard:
 			err = o.reviveSystem(b, e, log)
 		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
-			last := s.Revision + recovery.RevisionsSkipped
+			last := recovery.Skip(s.Revision, floorNow())
 			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
 		}
 		if err != nil {
@@ -354,7 +354,7 @@ func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.L
 	if err != nil {
 		return err
 	}
-	return errors.Join(replica.AppendOracleMark(log, last+recovery.RevisionsSkipped), log.Sync(),
+	return errors.Join(replica.AppendOracleMark(log, recovery.Skip(last, floorNow())), log.Sync(),
 		placement.ReplaceMap(b, o.known), recovery.Suspend(b, e))
 }
 
@@ -374,7 +374,7 @@ func Resume(
 	if err != nil {
 		return nil, err
 	}
-	return warnings, recovery.Resume(e, log, &m)
+	return warnings, recovery.Resume(e, log, &m, floorNow())
 }
 
 // repairLogs makes the logs of the replicas fit the engine.

@@ -51,6 +51,8 @@ type restoredLease struct {
 // which no leader grants leases.
 const restoredGrantID = 1 << 32
 
+const readOnlyLeaseSeconds = 365 * 24 * 3600
+
 // restoreBatchBytes is the approximate size of a batch.
 const restoreBatchBytes = 1 << 20
 
@@ -115,7 +117,7 @@ func (r *restorer) chooseIdentity(sum backup.Summary) error {
 func (r *restorer) describeInMap(h *backup.Summary) {
 	restored := &placement.Restored{}
 	if h.History != 0 && h.Owner == nil && !r.from.Plain { // one tenant continues no cluster
-		restored.History = kv.History{ID: h.History}.Child(h.Revision, h.Time)
+		restored.History = kv.History{Parent: h.History, LeftAt: h.Revision}
 	}
 	if r.from.Raise {
 		restored.Raise = &placement.Raise{Taken: h.Time}
@@ -289,8 +291,12 @@ func (r *restorer) writeLeases(t *restoredTenant) error {
 			continue
 		}
 		r.key = keyspace.LeaseRecordKey(r.key[:0], t.Shard, id)
+		left := l.granted
+		if r.from.ReadOnly { // nobody renews it, and its keys are to be read
+			left = max(left, readOnlyLeaseSeconds)
+		}
 		r.value = keyspace.AppendLeaseRecord(r.value[:0], keyspace.LeaseRecord{
-			GrantID: restoredGrantID, TTLSeconds: l.granted, LeftMillis: l.granted * 1000,
+			GrantID: restoredGrantID, TTLSeconds: l.granted, LeftMillis: left * 1000,
 			Shards: l.shards,
 		})
 		if err := r.set(r.key, r.value); err != nil {

@@ -14,6 +14,7 @@ func (c *Config) isolateReadOnly() {
 		return
 	}
 	c.InitialCluster, c.MemberURLs, c.Discovers, c.Join = nil, "", false, nil
+	c.AdvertiseClient, c.AdvertisePeer = "", ""
 	c.InitialClusterState, c.InitialClusterToken, c.FoundUntil = "new", "", ""
 	c.Follow, c.FollowUser, c.FollowUserFile, c.FollowCerts = nil, "", "", certs.Files{}
 	c.BackupTo, c.BackupHistory, c.BackupEncryptTo, c.CompactionRetention = "", false, nil, "0"
