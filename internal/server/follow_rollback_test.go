@@ -22,7 +22,7 @@ func TestOldPrimaryKeepsKeysFromEmptySuccessor(t *testing.T) {
 	a.follows(b).spawn()
 	a.awaitProblem("has come up empty")
 	own := must(a.Range(t.Context(), kv.RangeRequest{Serializable: true}))
-	if own.Count != 1 || string(own.KVs[0].Key) != "kept" {
+	if len(own.KVs) != 1 || string(own.KVs[0].Key) != "kept" {
 		t.Errorf("the old primary has %v", own)
 	}
 }
@@ -38,7 +38,7 @@ func TestStandbyKeepsKeysFromCompactedRollback(t *testing.T) {
 	b.stop()
 	a.restartIn(old)
 	must(a.Compact(t.Context(), a.put("1", "2", "3", "4", "5")))
-	b.start().startOver("it had other keys")
+	b.start().startOver("restored or replaced")
 	b.requireEqual(a, a.put("6"))
 }
 
