@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,11 +47,17 @@ func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) error
 			continue
 		}
 		_, err = c.to.BumpRevision(ctx, c.seen+joinMargin)
-		if errors.Is(err, kv.ErrInvalid) && c.had == 0 {
-			continue // the tenant follows a source, from which the user's clients come
-		}
-		if err != nil {
+		// A tenant that follows a source can't skip. A user without keys comes from that source.
+		if err != nil && (!errors.Is(err, kv.ErrInvalid) || c.had > 0) {
 			return fmt.Errorf("user %q would go back in revisions: %w", j.user, err)
+		}
+		for _, read := range c.read {
+			switch same, err := read.isUnchanged(ctx); {
+			case err != nil:
+				return err
+			case !same:
+				return j.refusal("would lose what it has written during the comparison")
+			}
 		}
 	}
 	return nil
@@ -75,6 +82,8 @@ func (k *Keeper) checkJoin(ctx context.Context, t *Tables, j *join) (*comparison
 		return nil, fmt.Errorf("comparing the keys of user %q: %w", j.user, err)
 	case c.missing != nil:
 		return nil, j.refusal("would lose its keys, such as %q", c.missing)
+	case c.leased != nil:
+		return nil, j.refusal("would find %q without its lease", c.leased)
 	case c.had == 0 || c.changed == nil && c.has <= c.had:
 		return c, nil
 	}
@@ -92,18 +101,16 @@ func (k *Keeper) checkJoin(ctx context.Context, t *Tables, j *join) (*comparison
 
 // refusal adds the remedy to what the user would notice.
 func (j *join) refusal(format string, args ...any) error {
-	remedy := "Stop its clients, and give the tenant an exact copy of its keys"
-	all := kv.Range{Start: j.keys[0].Start, End: j.keys[len(j.keys)-1].End}
-	prefix := all.Start
-	for len(prefix) > 0 && !kv.PrefixRange(prefix).ContainsRange(all) {
-		prefix = prefix[:len(prefix)-1]
-	}
-	if j.to.Shard == 0 && len(prefix) > 0 {
+	remedy := "Otherwise stop its clients, and give the tenant an exact copy of its keys"
+	prefix := j.keys[0].Start
+	if j.to.Shard == 0 && len(j.keys) == 1 && len(prefix) > 0 &&
+		bytes.Equal(j.keys[0].End, kv.PrefixRange(prefix).End) {
 		remedy = fmt.Sprintf("To move it with its keys, leave out --for: miruvor tenant create %s "+
 			"--prefix %q", j.to.Name, prefix)
 	}
-	return kv.Because(ErrNotAllowed, "in the tenant %q, user %q %s. %s. To leave its keys behind, "+
-		"revoke its roles first", j.to.Name, j.user, fmt.Sprintf(format, args...), remedy)
+	return kv.Because(ErrNotAllowed, "in the tenant %q, user %q %s. If the tenant's keys are the "+
+		"right ones, revoke the user's roles, let it join, and grant them again. %s", j.to.Name,
+		j.user, fmt.Sprintf(format, args...), remedy)
 }
 
 // comparison says how a tenant differs from what a user finds until it joins.
@@ -114,8 +121,36 @@ type comparison struct {
 	seen kv.Revision
 	// had counts the user's keys, and has those of the tenant in the same ranges.
 	had, has int64
-	// missing and changed are examples, or nil. The comparison ends at a missing key.
-	missing, changed []byte
+	// missing, changed and leased are examples, or nil. A leased key has another lease in the
+	// tenant. The comparison ends at a missing key.
+	missing, changed, leased []byte
+	read                     []readRange
+}
+
+// readRange is a range of a store, which had count keys from the revision since on.
+type readRange struct {
+	store kv.Store
+	keys  kv.Range
+	since kv.Revision
+	count int64
+}
+
+func (r *readRange) isUnchanged(ctx context.Context) (bool, error) {
+	start, end := r.keys.Start, r.keys.End
+	if len(start) == 0 {
+		start = []byte{0}
+	}
+	if len(end) == 0 {
+		end = []byte{0}
+	}
+	resp, err := r.store.Txn(ctx, kv.TxnRequest{
+		Compares: []kv.Compare{{
+			Key: start, RangeEnd: end, Target: kv.CompareMod, Relation: kv.Less,
+			Number: int64(r.since) + 1,
+		}},
+		Success: []kv.Op{{Range: &kv.RangeRequest{Range: r.keys, CountOnly: true}}},
+	})
+	return err == nil && resp.Succeeded && resp.Results[0].Range.Count == r.count, err
 }
 
 // compare reads the user's keys in the default tenant, and in those with a prefix.
@@ -153,9 +188,11 @@ func (k *Keeper) compare(ctx context.Context, t *Tables, j *join) (c *comparison
 // add looks in the tenant for each key that a store has in a range.
 func (c *comparison) add(ctx context.Context, store kv.Store, keys kv.Range) error {
 	from, to := cursor{store: store, rest: keys}, cursor{store: c.to, rest: keys}
-	for {
+	for read := (readRange{store: store, keys: keys}); ; read.count++ {
 		old, err := from.next(ctx)
-		if c.seen = max(c.seen, from.revision); old == nil {
+		c.seen, read.since = max(c.seen, from.revision), cmp.Or(read.since, from.revision)
+		if old == nil {
+			c.read = append(c.read, read)
 			return err
 		}
 		c.had++
@@ -169,6 +206,9 @@ func (c *comparison) add(ctx context.Context, store kv.Store, keys kv.Range) err
 		}
 		if !bytes.Equal(now.Value, old.Value) {
 			c.changed = old.Key
+		}
+		if now.Lease != old.Lease && old.Lease != 0 {
+			c.leased = old.Key
 		}
 	}
 }

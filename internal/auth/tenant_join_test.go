@@ -38,8 +38,8 @@ func TestJoiningUserKeepsItsKeys(t *testing.T) {
 			h.is(h.put("ann", fmt.Sprint("a/", i)), nil)
 		}
 		ann := []string{"ann"}
-		h.refuses(h.create(h.here, auth.NewTenant{Name: "t", Users: ann}),
-			`leave out --for: miruvor tenant create t --prefix "a/"`)
+		forAnn := auth.NewTenant{Name: "t", Users: ann}
+		h.refuses(h.create(h.here, forAnn), "an exact copy") // a prefix would take others' keys too
 		h.expectTenants(0)
 
 		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
@@ -59,6 +59,18 @@ func TestJoiningUserKeepsItsKeys(t *testing.T) {
 
 		h.is(kv.SkipTo(h.by("t"), h.there, 5000), nil) // watchers list again, as after a restore
 		h.is(join(), nil)
+	})
+}
+
+func TestJoiningUserKeepsItsLeases(t *testing.T) {
+	withUserToJoin(t, func(h *hostCluster, join func() error) {
+		lease, err := h.there.LeaseGrant(h.by("ann"), kv.LeaseGrantRequest{TTL: 600})
+		h.is(err, nil)
+		_, err = kv.Put(h.by("ann"), h.there, kv.PutRequest{Key: []byte("a/1"), Lease: lease.ID})
+		h.is(err, nil)
+		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
+		h.is(h.put("t", "a/1"), nil)
+		h.refuses(join(), `"a/1" without its lease`)
 	})
 }
 
