@@ -139,7 +139,7 @@ func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
 		return diverged("it has compacted past revision %d, and no write since is left",
 			int64(s.position))
 	}
-	for _, theirs := range []kv.KeyValue{snap.changed, snap.created} {
+	for _, theirs := range snap.witnesses {
 		if theirs.Key == nil || snap.Compacted <= s.position {
 			continue
 		}
@@ -150,12 +150,21 @@ func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
 			return err
 		case own.Revision != s.position:
 			return errSuperseded
-		case len(own.KVs) == 0, own.KVs[0].CreateRevision != theirs.CreateRevision,
-			theirs.ModRevision <= s.position && own.KVs[0].ModRevision != theirs.ModRevision:
+		case len(own.KVs) == 0 || !leadsTo(own.KVs[0], theirs, s.position):
 			return diverged("it had other keys at revision %d", int64(s.position))
 		}
 	}
 	return nil
+}
+
+// leadsTo reports whether a later version of a key can come from the one at a position.
+func leadsTo(own, later kv.KeyValue, position kv.Revision) bool {
+	if later.ModRevision <= position { // it may have been replaced by then, and not removed yet
+		return own.CreateRevision == later.CreateRevision && own.ModRevision >= later.ModRevision
+	}
+	puts := later.Version - own.Version
+	return own.CreateRevision == later.CreateRevision && 0 < puts &&
+		puts <= int64(later.ModRevision-position)
 }
 
 // continuity is how far the source is known to continue the follower's history.

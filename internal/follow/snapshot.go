@@ -20,9 +20,9 @@ type snapshot struct {
 	versionBytes int64
 	// next is the revision of the first version after the reader's position, 0 for none.
 	next kv.Revision
-	// changed and created are the keys that were last changed, and last created, up to the
-	// reader's position. They have no values.
-	changed, created kv.KeyValue
+	// witnesses are keys that existed at the reader's position, without values: the one that was
+	// last changed by then, the one that was last created, and the one with the highest version.
+	witnesses [3]kv.KeyValue
 }
 
 func readSnapshot(
@@ -47,18 +47,23 @@ func readSnapshot(
 }
 
 func (snap *snapshot) noteWitness(v *etcdfile.Version, position kv.Revision) {
-	if v.Deleted {
-		return
-	}
-	note := func(as *kv.KeyValue) {
-		as.Key = append(as.Key[:0], v.Key...)
-		as.CreateRevision, as.ModRevision = v.CreateRevision, v.ModRevision
-	}
-	if snap.changed.ModRevision < v.ModRevision && v.ModRevision <= position {
-		note(&snap.changed)
-	}
-	if snap.created.CreateRevision < v.CreateRevision && v.CreateRevision <= position {
-		note(&snap.created)
+	w := &snap.witnesses
+	for i, isBetter := range [len(w)]bool{
+		w[0].ModRevision < v.ModRevision && v.ModRevision <= position,
+		w[1].CreateRevision < v.CreateRevision,
+		w[2].Version < v.Version && v.ModRevision > position,
+	} {
+		switch {
+		case v.Deleted: // etcd removes compacted versions in the background
+			if v.ModRevision <= position && bytes.Equal(v.Key, w[i].Key) {
+				w[i] = kv.KeyValue{}
+			}
+		case isBetter && v.CreateRevision <= position:
+			w[i] = kv.KeyValue{
+				Key: append(w[i].Key[:0], v.Key...), CreateRevision: v.CreateRevision,
+				ModRevision: v.ModRevision, Version: v.Version,
+			}
+		}
 	}
 }
 

@@ -95,9 +95,9 @@ func newestOf(where string, files []File) (File, error) {
 		switch {
 		case f.Revision <= last.Revision:
 		case f.Cluster != last.Cluster || f.Founding != last.Founding && f.Founding != 0:
-			return File{}, fmt.Errorf("%s in %s is the newest backup, but another cluster's %s has "+
-				"a higher revision. Both may have taken writes, so append the name of one to the "+
-				"address", last.Name, where, f.Name)
+			return File{}, fmt.Errorf("%s in %s is the newest backup, but another cluster's %s "+
+				"has a higher revision. Both may have taken writes, so append the name of one to "+
+				"the address", last.Name, where, f.Name)
 		case last.Time.After(time.Now()):
 			return File{}, fmt.Errorf("%s in %s is dated in the future, and is not the newest "+
 				"backup. Choose one from miruvor backup list, such as %s", last.Name, where, f.Name)

@@ -35,8 +35,9 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		"a restore of the last backup": {[]File{first, second, continued}, -1},
 		"the parent is deleted":        {[]File{continued}, 0},
 		"two forced promotions in a row": {
-			[]File{second, file(standby, forced, 4, 900), file(drill, child(8, forced, 900, 4), 5, 990)},
-			2,
+			[]File{
+				second, file(standby, forced, 4, 900), file(8, child(8, forced, 900, 4), 5, 990),
+			}, 2,
 		},
 		"a drill with an old backup": {
 			[]File{first, second, file(drill, child(drill, root, 10, 1), 3, 900)}, -1,

@@ -229,7 +229,7 @@ func TestPlanStaysBelowLaterRestores(t *testing.T) {
 	} {
 		p, err := NewPlanAlone(report, floor)
 		if err != nil || p.Revision != want || epochs[p.Shards[0].MemberEpoch] {
-			t.Fatalf("with the floor %d it plans %+v, after the epochs %v: %v", floor, p, epochs, err)
+			t.Fatalf("for %d it plans %+v, after the epochs %v: %v", floor, p, epochs, err)
 		}
 		epochs[p.Shards[0].MemberEpoch] = true
 	}
