@@ -95,9 +95,7 @@ func newestOf(where string, files []File) (File, error) {
 		switch {
 		case f.Revision <= last.Revision:
 		case f.Cluster != last.Cluster || f.Founding != last.Founding && f.Founding != 0:
-			return File{}, fmt.Errorf("%s in %s is the newest backup, but another cluster's %s "+
-				"has a higher revision. Both may have taken writes, so append the name of one to "+
-				"the address", last.Name, where, f.Name)
+			return File{}, errTwoPrimaries(where, last, f, last)
 		case last.Time.After(time.Now()):
 			return File{}, fmt.Errorf("%s in %s is dated in the future, and is not the newest "+
 				"backup. Choose one from miruvor backup list, such as %s", last.Name, where, f.Name)
@@ -108,5 +106,32 @@ func newestOf(where string, files []File) (File, error) {
 				int64(f.Revision), f.Name)
 		}
 	}
+	if err := checkOneLine(where, files); err != nil {
+		return File{}, err
+	}
 	return last, nil
+}
+
+// checkOneLine returns an error if two clusters of one history have both taken writes, as after a
+// fence was disarmed. Then one has made a backup that lacks what the other had saved before.
+func checkOneLine(where string, files []File) error {
+	latest, earlier := map[kv.ClusterID]File{}, files
+	for _, f := range files {
+		// A standby is a moment behind.
+		for ; len(earlier) > 0 && f.Time.Sub(earlier[0].Time) > time.Second; earlier = earlier[1:] {
+			latest[earlier[0].Cluster] = earlier[0]
+		}
+		for _, before := range latest {
+			if f.Cluster != before.Cluster && f.Revision < before.Revision {
+				return errTwoPrimaries(where, files[len(files)-1], before, f)
+			}
+		}
+	}
+	return nil
+}
+
+func errTwoPrimaries(where string, last, ahead, behind File) error {
+	return fmt.Errorf("two clusters that back up to %s may both have taken writes: %s is later "+
+		"than %s, but has a lower revision. Append the name of a backup to the address; the "+
+		"newest is %s", where, behind.Name, ahead.Name, last.Name)
 }

@@ -52,6 +52,9 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		},
 		"two primaries":    {[]File{first, second, file(standby, root, 3, 15)}, -1},
 		"a planned switch": {[]File{first, second, file(standby, root, 3, 30)}, 2},
+		"two primaries, and the newest is ahead": {
+			[]File{file(standby, root, 1, 30), second, file(standby, root, 3, 40)}, -1,
+		},
 		"a forced promotion": {
 			[]File{second, file(standby, root, 3, 25), file(standby, forced, 4, 900)}, 2,
 		},
