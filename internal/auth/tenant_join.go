@@ -109,8 +109,8 @@ func (j *join) refusal(format string, args ...any) error {
 			"--prefix %q", j.to.Name, prefix)
 	}
 	return kv.Because(ErrNotAllowed, "in the tenant %q, user %q %s. If the tenant's keys are the "+
-		"right ones, revoke the user's roles, let it join, and grant them again. %s", j.to.Name,
-		j.user, fmt.Sprintf(format, args...), remedy)
+		"right ones, give the clients a new user, which joins before it gets roles. %s",
+		j.to.Name, j.user, fmt.Sprintf(format, args...), remedy)
 }
 
 // comparison says how a tenant differs from what a user finds until it joins.

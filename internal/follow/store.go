@@ -217,6 +217,9 @@ func (s *Store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Le
 
 // LeaseRevoke implements kv.Store.
 func (s *Store) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error) {
+	if s.cfg.ReadOnly {
+		return 0, errReadOnly
+	}
 	return route(ctx, s, func(*record) (kv.Revision, error) {
 		return s.Node.LeaseRevoke(ctx, id)
 	}, func(l link) (kv.Revision, error) {

@@ -115,6 +115,9 @@ func (s *Server) followConfig(
 		optionsOf = etcdclient.OptionsOf
 	}
 	cfg.Dial = func(to follow.Address) (follow.Source, error) {
+		if c.ReadOnly {
+			return nil, kv.Invalid("this node was restored with --read-only, and calls no cluster")
+		}
 		source, err := optionsOf(to)
 		if err != nil {
 			return nil, err

@@ -144,4 +144,9 @@ func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 	if left := must(a.LeaseTimeToLive(t.Context(), lease, false)).TTL; left < 24*3600 {
 		t.Errorf("the key goes in %d seconds", left)
 	}
+	_, err = a.LeaseRevoke(t.Context(), lease)
+	a.stop()
+	if _, refusal := repair.Recover(a.config.Dir); err == nil || refusal == nil {
+		t.Errorf("a revocation ends with %v, and a recovery with %v", err, refusal)
+	}
 }

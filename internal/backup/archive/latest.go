@@ -117,8 +117,9 @@ func newestOf(where string, files []File) (File, error) {
 func checkOneLine(where string, files []File) error {
 	latest, earlier := map[kv.ClusterID]File{}, files
 	for _, f := range files {
-		// A standby is a moment behind.
-		for ; len(earlier) > 0 && f.Time.Sub(earlier[0].Time) > time.Second; earlier = earlier[1:] {
+		// A standby may be behind, and its clock may differ.
+		settled := f.Time.Add(-followerLagMax - 5*time.Second)
+		for ; len(earlier) > 0 && earlier[0].Time.Before(settled); earlier = earlier[1:] {
 			latest[earlier[0].Cluster] = earlier[0]
 		}
 		for _, before := range latest {

@@ -28,6 +28,8 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 	again := kv.History{ID: restored, Parent: production, LeftAt: 20}
 	forced := child(9, root, 25, 2)
 	continued := file(restored, again, 4, 900)
+	lagging := file(standby, root, 2, 15)
+	lagging.Time = lagging.Time.Add(followerLagMax)
 	for name, c := range map[string]struct {
 		files []File
 		want  int // -1 is a refusal
@@ -55,6 +57,7 @@ func TestLatestNeverChoosesBetweenForks(t *testing.T) {
 		"two primaries, and the newest is ahead": {
 			[]File{file(standby, root, 1, 30), second, file(standby, root, 3, 40)}, -1,
 		},
+		"a standby that has lagged": {[]File{second, lagging, file(standby, root, 3, 30)}, 2},
 		"a forced promotion": {
 			[]File{second, file(standby, root, 3, 25), file(standby, forced, 4, 900)}, 2,
 		},

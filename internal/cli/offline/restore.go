@@ -118,6 +118,9 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 	err := r.settings.Load(os.Environ())
 	r.settings.Config.BackupTo = "" // a restore may run without the variables of the node
 	r.settings.Config.ReadOnly = r.readOnly
+	if !r.ifEmpty { // found-until guards against a founding that nobody has asked for
+		r.settings.Config.FoundUntil = ""
+	}
 	config, err2 := r.settings.Config.Resolve()
 	if r.readOnly && cmd.Flags().Changed("bump-revision") {
 		err = errors.Join(err, errors.New("--read-only keeps the revisions, and takes no bump"))

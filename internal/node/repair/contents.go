@@ -71,6 +71,10 @@ func ReadContents(dir string) (found Contents, err error) {
 func planAlone(
 	d *datadir.Description, e engine.Reader, logs datadir.Logs,
 ) (Contents, *recovery.Plan, error) {
+	if d.Restored != nil && d.Restored.ReadOnly {
+		return Contents{}, nil, kv.Invalid("the directory was restored with --read-only, and a " +
+			"recovery would make it take writes; restore the backup again")
+	}
 	r, err := report(d, e, logs)
 	if err != nil {
 		return Contents{}, nil, err
