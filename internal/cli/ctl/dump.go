@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/pairfile"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // outputSheet is CSV with --spreadsheet.
@@ -99,8 +101,25 @@ func dumpFormat(file string) (string, error) {
 }
 
 // filePrinter prints keys in a format that load reads.
-type filePrinter struct{ to pairfile.Writer }
+type filePrinter struct {
+	to pairfile.Writer
+	// leased counts the keys with a lease, for which these formats have no place. notes is told.
+	leased int64
+	notes  io.Writer
+}
 
-func (p *filePrinter) print(pair *kv.KeyValue) error { return p.to.Write(pair.Key, pair.Value) }
+func (p *filePrinter) print(pair *kv.KeyValue) error {
+	if pair.Lease != 0 {
+		p.leased++
+	}
+	return p.to.Write(pair.Key, pair.Value)
+}
 
-func (p *filePrinter) end() error { return p.to.Flush() }
+func (p *filePrinter) end() error {
+	if p.leased > 0 {
+		fmt.Fprintf(p.notes, "This format has no leases: loaded from it, %s of the keys would "+
+			"never expire. JSON names their leases, and a backup keeps them.\n",
+			notation.Grouped(p.leased))
+	}
+	return p.to.Flush()
+}

@@ -189,8 +189,8 @@ func (p *eventPrinter) print(events []eventlog.Event) error {
 		if p.asJSON {
 			err = term.PrintJSON(out, e)
 		} else {
-			_, err = fmt.Fprintf(out, row, e.Time.Local().Format(time.DateTime), nameOrNone(e.Kind),
-				p.nodeWidth, nameOrNone(e.Node), eventText(&e))
+			_, err = fmt.Fprintf(out, row, term.LocalTime(e.Time, time.DateTime),
+				nameOrNone(e.Kind), p.nodeWidth, nameOrNone(e.Node), eventText(&e))
 		}
 		if err != nil {
 			return err

@@ -174,7 +174,7 @@ func versionCells(c *kvjson.Change, decodes bool) string {
 
 // timeOfChange returns the local time of a change, with its precision if that is over a second.
 func timeOfChange(c *kvjson.Change) string {
-	text := c.Time.Local().Format(time.DateTime)
+	text := term.LocalTime(c.Time, time.DateTime)
 	switch span := c.Time.Sub(c.Earliest); {
 	case c.Earliest.IsZero():
 		return text + " or earlier"

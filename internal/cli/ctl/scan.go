@@ -181,7 +181,7 @@ func (s *scanCommand) print(
 		cancel(fmt.Errorf("nothing came for %v", s.timeout))
 	})
 	defer watchdog.Stop()
-	printer := s.printer(out)
+	printer := s.printer(out, cmd.ErrOrStderr())
 	done := int64(0)
 	for pair, err := range client.Scan(ctx, req) {
 		if err == nil {
@@ -203,12 +203,12 @@ type pairPrinter interface {
 	end() error
 }
 
-func (s *scanCommand) printer(out io.Writer) pairPrinter {
+func (s *scanCommand) printer(out, notes io.Writer) pairPrinter {
 	if s.output.Value == term.OutputJSON {
 		return &jsonPrinter{out: bufio.NewWriter(out), keysOnly: s.keysOnly}
 	}
 	if writer := fileWriters[s.output.Value]; writer != nil {
-		return &filePrinter{writer(out)}
+		return &filePrinter{to: writer(out), notes: notes}
 	}
 	return &tablePrinter{
 		table:  tabwriter.NewWriter(out, 0, 0, 2, ' ', 0),

@@ -123,7 +123,7 @@ func slowLine(r *meter.SlowRequest) string {
 		stages += "; failed: " + r.Error
 	}
 	return strings.Join([]string{
-		r.Time.Local().Format(layout), millisText(r.Duration), nameOrNone(r.Node), caller,
+		term.LocalTime(r.Time, layout), millisText(r.Duration), nameOrNone(r.Node), caller,
 		r.Operation + " " + term.Shortened(r.KeysText(), cellRunesMax), size,
 		term.Printable([]byte(stages)),
 	}, "\t")

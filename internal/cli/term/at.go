@@ -55,6 +55,15 @@ func unknownZone() string {
 	return zone
 }
 
+// LocalTime formats t in the zone of TZ. If Go does not know that zone, the time is in UTC, and
+// says so.
+func LocalTime(t time.Time, layout string) string {
+	if unknownZone() != "" {
+		layout += " MST"
+	}
+	return t.Local().Format(layout)
+}
+
 // Type implements pflag.Value.
 func (*At) Type() string { return "time" }
 
