@@ -459,7 +459,9 @@ func (s *Scheduler) write(
 		return sum, made, err
 	}
 	made = newFile(owner, before.History, s.now().Truncate(time.Second), now.Revision)
-	opts := backup.Options{Time: made.Time, Revision: now.Revision, Users: s.users, Omit: omit}
+	opts := backup.Options{
+		Time: made.Time, Revision: now.Revision, Hold: true, Users: s.users, Omit: omit,
+	}
 	opts.Tenants, _ = s.cluster.(backup.Tenants)
 	err = s.plan.create(ctx, made.Name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {

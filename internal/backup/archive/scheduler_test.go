@@ -77,6 +77,16 @@ type cluster struct {
 	// tenantErr, if set, is the error of its only tenant.
 	tenantErr atomic.Pointer[error]
 	follow    atomic.Pointer[kv.FollowStatus]
+	// isCompacting has a compaction pass each revision that a read does not hold.
+	isCompacting atomic.Bool
+}
+
+// Range implements Cluster.
+func (c *cluster) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if c.isCompacting.Load() && req.Revision != 0 && !req.Hold {
+		return kv.RangeResponse{}, kv.ErrCompacted
+	}
+	return c.Store.Range(ctx, req)
 }
 
 // Status implements Cluster.
@@ -145,6 +155,21 @@ func TestBackupsAreMadeAndRemoved(t *testing.T) {
 			t.Errorf("%+v was made, %v", files[len(files)-1], err)
 		}
 		stop()
+	})
+}
+
+// TestBackupOutlastsCompactions: the retention is shorter than the time that a backup takes.
+func TestBackupOutlastsCompactions(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		to := &folder{dir, syncFolder}
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour})
+		defer stop()
+		c.isCompacting.Store(true)
+		time.Sleep(150 * time.Minute)
+		if files, err := to.List(t.Context()); err != nil || len(files) != 3 {
+			t.Errorf("%d backups, %v", len(files), err)
+		}
 	})
 }
 
