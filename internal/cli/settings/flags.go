@@ -206,7 +206,8 @@ func (f flags) service() {
 	f.add(&f.c.TxnOpsMax, "max-txn-ops", "maximum number of operations in a transaction")
 	f.size(&f.c.QuotaBytes, "quota-backend-bytes",
 		"maximum size of the stored data, such as 8GiB; above it\n"+
-			"writes are refused. 0: only the disk limits it")
+			"writes are refused. 0: only the disk limits it, or without\n"+
+			"one a quarter of the node's memory")
 	f.size(&f.c.CacheBytes, "cache-bytes",
 		"size of the block cache, such as 1GiB.\n0: up to a sixth of the node's memory")
 	f.add(&f.c.Pprof, "pprof", "serve profiles at /debug/pprof, to clients")

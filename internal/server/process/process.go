@@ -26,6 +26,10 @@ func Init() {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 }
 
+// memoryPerQuota gives a node without a disk its default quota. Without one, all nodes would run
+// out of memory together, and lose the data. The log and the garbage collector need the rest.
+const memoryPerQuota = 4
+
 // Tune prepares the process for running nodes, and sets each node's share of the memory and of
 // the open files. They must have the same CacheBytes. It fails if their caches don't fit.
 func Tune(log *slog.Logger, nodes ...*node.Config) error {
@@ -40,6 +44,9 @@ func Tune(log *slog.Logger, nodes ...*node.Config) error {
 		n.MemoryBytes, n.FilesMax, n.OnEngineWork = memory, files, processThreads().noteWork
 		if len(nodes) == 1 && os.Getenv("GOMEMLIMIT") == "" {
 			n.Neighbors = neighbors(n)
+		}
+		if n.Durability == node.DurabilityMemory && n.QuotaBytes == 0 {
+			n.QuotaBytes = memory / int64(1+n.Neighbors) / memoryPerQuota
 		}
 	}
 	return nil
