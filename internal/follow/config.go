@@ -64,7 +64,7 @@ const (
 	KeepRecent
 	// KeepUsers is like KeepRecent, for users that the source seems to have deleted.
 	KeepUsers
-	// KeepReplaced is like KeepRecent, for keys of a tenant that the source has restored.
+	// KeepReplaced is like KeepRecent, for keys of a tenant that was restored or rewound.
 	KeepReplaced
 )
 

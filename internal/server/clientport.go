@@ -110,7 +110,7 @@ func newClientServer(
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles, Samples: o.history,
 		Backups: online.New(online.Config{
-			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
+			Node: o.node, Store: guard, Users: users, Temp: c.Auth.Temp, Log: logger, Save: o.save,
 		}, registry),
 		Versions: behind, Followers: followers, Events: o.events, Compare: o.compare,
 		Ledger: ledger,

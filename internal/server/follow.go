@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
@@ -58,11 +59,10 @@ type hostCalls interface {
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {
 	ctx, cancel := context.WithCancel(context.Background())
 	copies := make(chan struct{}, copiesMax)
-	kept := newKeptFiles(snapshotDir(&c.Node), c.Node.Name)
 	tenants := &tenantStores{
 		TenantAdmin: s.node, node: s.node, ctx: ctx,
 		configure: func(t follow.Node, id kv.ShardID) follow.Config {
-			return s.followConfig(c, t, id, copies, kept)
+			return s.followConfig(c, t, id, copies)
 		},
 	}
 	store := tenants.of(s.node, kv.DefaultTenant).Store
@@ -76,7 +76,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 	var running sync.WaitGroup
 	running.Go(tenants.run)
 	running.Go(tenants.exchangeFacts)
-	running.Go(func() { kept.run(ctx) })
+	running.Go(func() { s.kept.run(ctx) })
 	running.Go(func() {
 		if err := store.Run(ctx); err != nil {
 			select {
@@ -98,7 +98,7 @@ const copiesMax = 2
 // followConfig returns the configuration of a tenant's Store. The default tenant has its source in
 // the node's settings, and the others in their records.
 func (s *Server) followConfig(
-	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{}, kept *keptFiles,
+	c *config.Resolved, t kv.Tenant, id kv.ShardID, copies chan struct{},
 ) follow.Config {
 	cfg := follow.Config{
 		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout, NodeName: c.Node.Name,
@@ -139,8 +139,8 @@ func (s *Server) followConfig(
 		return forwardedTopic.ask(ctx, s.node, id, after)
 	}
 	cfg.Save = func(ctx context.Context, keep follow.Keep) (string, error) {
-		return kept.save(ctx, t, keptKind{id, s.ownerOf(id), keep})
+		return s.kept.save(ctx, t, keptKind{id, s.ownerOf(id), keep}, etcdfile.Options{})
 	}
-	cfg.Kept = func() []string { return kept.of(id) }
+	cfg.Kept = func() []string { return s.kept.of(id) }
 	return cfg
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/fsync"
 )
 
-// keptFiles are a node's snapshots of keys that a follower has replaced:
+// keptFiles are a node's snapshots of keys that a follower or a tenant's restore has replaced:
 //
 //	before-start-over[-TENANT-shard-ID]-REVISION[.NUMBER][.KIND].db
 //
@@ -41,12 +41,14 @@ type keptFiles struct {
 
 type keptFile struct {
 	path    string
+	tenant  string
 	shard   kv.ShardID
 	keep    follow.Keep
 	written time.Time
 }
 
-var keptName = regexp.MustCompile(`^before-start-over(?:.*-shard-(\d+))?-[\d.]+(\.[a-z.]+)$`)
+var keptName = regexp.MustCompile(
+	`^before-start-over(?:-?(.*)-shard-(\d+))?-[\d.]+(\.[a-z.]+)$`)
 
 var keptEndings = []string{
 	follow.KeepAlways: ".db", follow.KeepRecent: ".compacted.db", follow.KeepUsers: ".users.db",
@@ -90,12 +92,13 @@ func (k *keptFiles) list() []keptFile {
 	for _, e := range entries {
 		match := keptName.FindStringSubmatch(e.Name())
 		info, err := e.Info()
-		if match == nil || err != nil || !slices.Contains(keptEndings, match[2]) {
+		if match == nil || err != nil || !slices.Contains(keptEndings, match[3]) {
 			continue
 		}
-		shard, _ := strconv.ParseUint(match[1], 10, 32) // none is the default tenant's
-		f := keptFile{path: filepath.Join(k.dir, e.Name()), shard: kv.ShardID(shard)}
-		f.written, f.keep = info.ModTime(), follow.Keep(slices.Index(keptEndings, match[2]))
+		shard, _ := strconv.ParseUint(match[2], 10, 32) // none is the default tenant's
+		f := keptFile{path: filepath.Join(k.dir, e.Name()), tenant: match[1]}
+		f.shard = kv.ShardID(shard)
+		f.written, f.keep = info.ModTime(), follow.Keep(slices.Index(keptEndings, match[3]))
 		files = append(files, f)
 	}
 	slices.SortStableFunc(files, func(a, b keptFile) int { return a.written.Compare(b.written) })
@@ -122,6 +125,15 @@ type keptKind struct {
 	keep  follow.Keep
 }
 
+// includes reports whether a file is of this kind. A restore gives a tenant another shard, so the
+// files of replaced keys go by its name.
+func (kind keptKind) includes(f keptFile) bool {
+	if kind.keep == follow.KeepReplaced && kind.owner != nil {
+		return f.keep == kind.keep && f.tenant == kind.owner.Name
+	}
+	return f.keep == kind.keep && f.shard == kind.shard
+}
+
 // ownerOf returns a tenant's settings, or nil for the default tenant.
 func (s *Server) ownerOf(id kv.ShardID) *auth.TenantSettings {
 	shard := s.node.ShardMap().Shard(id)
@@ -135,14 +147,46 @@ func (s *Server) ownerOf(id kv.ShardID) *auth.TenantSettings {
 	}
 }
 
-// save implements follow.Config.Save.
-func (k *keptFiles) save(ctx context.Context, t kv.Tenant, kind keptKind) (string, error) {
+// saveReplaced implements online.Config.Save.
+func (s *Server) saveReplaced(
+	ctx context.Context, id kv.ShardID, opts etcdfile.Options,
+) (string, error) {
+	shards, err := s.node.TenantShards(ctx, false)
+	if err != nil {
+		return "", err
+	}
+	s.kept.trimDeleted(shards)
+	t, err := s.node.Tenant(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	return s.kept.save(ctx, t, keptKind{id, s.ownerOf(id), follow.KeepReplaced}, opts)
+}
+
+// trimDeleted leaves all deleted tenants together as many files of replaced keys as one may have.
+func (k *keptFiles) trimDeleted(existing []kv.TenantShard) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	files := slices.DeleteFunc(k.list(), func(f keptFile) bool {
+		return f.keep != follow.KeepReplaced ||
+			slices.ContainsFunc(existing, func(t kv.TenantShard) bool { return t.Name == f.tenant })
+	})
+	for _, f := range files[:max(len(files)-keptRecentMax, 0)] {
+		_ = os.Remove(f.path) // the next restore tries again
+	}
+}
+
+// save writes a tenant to a file, and says where that is. It sets Temp and Owner of opts.
+func (k *keptFiles) save(
+	ctx context.Context, t kv.Tenant, kind keptKind, opts etcdfile.Options,
+) (string, error) {
 	part, err := k.begin(kind)
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = os.Remove(part.Name()) }() // unless it is renamed
-	rev, err := writeSnapshot(ctx, t, kind.owner, part)
+	opts.Temp, opts.Owner = filepath.Dir(part.Name()), kind.owner
+	rev, err := writeSnapshot(ctx, t, part, opts)
 	if err = errors.Join(err, part.Sync(), part.Close()); err != nil {
 		return "", err
 	}
@@ -187,9 +231,7 @@ func (k *keptFiles) finish(part string, kind keptKind, rev kv.Revision) (_ strin
 }
 
 func (k *keptFiles) like(kind keptKind) []keptFile {
-	return slices.DeleteFunc(k.list(), func(f keptFile) bool {
-		return f.shard != kind.shard || f.keep != kind.keep
-	})
+	return slices.DeleteFunc(k.list(), func(f keptFile) bool { return !kind.includes(f) })
 }
 
 func (k *keptFiles) freePath(kind keptKind, rev kv.Revision) string {
@@ -211,13 +253,12 @@ func (k *keptFiles) freePath(kind keptKind, rev kv.Revision) string {
 
 // writeSnapshot writes a tenant's keys to a file, for miruvor restore or etcd.
 func writeSnapshot(
-	ctx context.Context, t kv.Tenant, owner *auth.TenantSettings, file *os.File,
+	ctx context.Context, t kv.Tenant, file *os.File, opts etcdfile.Options,
 ) (kv.Revision, error) {
 	tables, err := auth.ReadTables(ctx, t)
 	if err != nil {
 		return 0, err
 	}
-	options := etcdfile.Options{Temp: filepath.Dir(file.Name()), Owner: owner}
-	sum, err := etcdfile.Write(ctx, t, tables, file, options)
+	sum, err := etcdfile.Write(ctx, t, tables, file, opts)
 	return sum.Revision, err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -52,17 +53,19 @@ type Options struct {
 	// Prepare, unless nil, is called just before the node starts, and may change its settings.
 	Prepare func(context.Context, *node.Config) error
 
-	// history, events and node are set by Start, for the client port.
+	// These are set by Start, for the client port.
 	history *samples.History
 	events  *eventlog.Log
 	node    online.Node
 	compare httpapi.Comparer
+	save    func(context.Context, kv.ShardID, etcdfile.Options) (string, error)
 }
 
 // Server is a running node with its ports for clients and metrics.
 type Server struct {
 	node    *node.Node
 	clients *clientServer
+	kept    *keptFiles
 	// stopFollowing ends the tasks of package follow.
 	stopFollowing func()
 	// portFailed delivers the first fatal error of a port.
@@ -127,6 +130,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	c.Auth.Sharer = s.node
 	registry.MustRegister(s.node.Ledger())
 	o.history, o.node, o.compare = s.startSampling(c.Auth.Meter), s.node, s.node.Compare
+	s.kept, o.save = newKeptFiles(snapshotDir(&c.Node), c.Node.Name), s.saveReplaced
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
 		s.node.OnStatus(s.clients.users.CompleteStatus)

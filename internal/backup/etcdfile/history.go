@@ -34,7 +34,31 @@ func (w *writer) history(ctx context.Context) error {
 		}
 	}
 	defer stream.Close()
-	return w.changes(ctx, stream, first, now.Revision)
+	last, err := w.changes(ctx, stream, first, now.Revision)
+	if err == nil && w.opts.StopWrites != nil {
+		var later kv.Revision
+		later, err = w.lastChanges(ctx, stream)
+		last = max(last, later)
+	}
+	if err == nil && w.summary.Revision > max(last, w.summary.Compacted) {
+		// Some revisions have no changes. An empty value under the last one keeps it from
+		// being used again, as after etcdutl snapshot restore --bump-revision.
+		return w.add(w.summary.Revision, 0, false, nil)
+	}
+	return err
+}
+
+// lastChanges stops the store's writes, and writes the events that the watch still has.
+func (w *writer) lastChanges(ctx context.Context, stream kv.WatchStream) (kv.Revision, error) {
+	if err := w.opts.StopWrites(); err != nil {
+		return 0, err
+	}
+	now, err := w.store.Range(ctx, kv.RangeRequest{CountOnly: true})
+	if err != nil {
+		return 0, err
+	}
+	stream.Progress() // the last revision may have no changes
+	return w.changes(ctx, stream, kv.WatchResponse{}, now.Revision)
 }
 
 // watch begins to watch all keys, and returns the first response. The caller closes the
@@ -55,16 +79,16 @@ func (w *writer) watch(
 	return stream, first, err
 }
 
-// changes writes the events of a watch, at least up to a revision.
+// changes writes the events of a watch, at least up to a revision. It returns the revision of the
+// last event, or 0.
 func (w *writer) changes(
 	ctx context.Context, stream kv.WatchStream, resp kv.WatchResponse, upTo kv.Revision,
-) error {
-	var last kv.Revision
+) (last kv.Revision, _ error) {
 	var place uint32
 	for {
 		if resp.Compacted > 0 {
-			return fmt.Errorf("%w: the cluster was compacted up to %v while its history was read",
-				kv.ErrCompacted, resp.Compacted)
+			return 0, fmt.Errorf("%w: the cluster was compacted up to %v while its history was "+
+				"read", kv.ErrCompacted, resp.Compacted)
 		}
 		for i := range resp.Events {
 			e := &resp.Events[i]
@@ -76,25 +100,19 @@ func (w *writer) changes(
 				k = kv.KeyValue{Key: k.Key} // as etcd stores it
 			}
 			if err := w.add(last, place, e.Deleted, w.encode(&k)); err != nil {
-				return err
+				return 0, err
 			}
 		}
 		w.summary.Revision = max(w.summary.Revision, resp.Revision, last)
 		if w.summary.Revision >= upTo {
-			break
+			return last, nil
 		}
 		err := w.room()
 		if err == nil {
 			resp, err = stream.Next(ctx)
 		}
 		if err != nil {
-			return err
+			return 0, err
 		}
 	}
-	if w.summary.Revision > max(last, w.summary.Compacted) {
-		// Some revisions have no changes. An empty value under the last one keeps it from
-		// being used again, as after etcdutl snapshot restore --bump-revision.
-		return w.add(w.summary.Revision, 0, false, nil)
-	}
-	return nil
 }

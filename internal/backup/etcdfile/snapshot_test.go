@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -60,6 +61,35 @@ func story(t *testing.T, file io.ReadSeeker) (Summary, string) {
 		t.Fatal(err)
 	}
 	return sum, b.String()
+}
+
+// A snapshot that stops the writes has the last one, also if that one has overtaken its history.
+func TestSnapshotHasTheLastWrite(t *testing.T) {
+	for _, compacts := range []bool{false, true} {
+		store := kvfake.New()
+		put := func(key string) error {
+			_, err := kv.Put(t.Context(), store, kv.PutRequest{Key: []byte(key)})
+			return err
+		}
+		stop := sync.OnceValue(func() (err error) {
+			if err = errors.Join(put("late"), put("last")); err == nil && compacts {
+				_, err = store.Compact(t.Context(), 4)
+			}
+			return err
+		})
+		file, err := os.Create(filepath.Join(t.TempDir(), "f"))
+		if err = errors.Join(err, put("early")); err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		opts := Options{Temp: t.TempDir(), StopWrites: stop}
+		if _, err := Write(t.Context(), store, &auth.Tables{}, file, opts); err != nil {
+			t.Fatal(err)
+		}
+		if sum, got := story(t, file); sum.Revision != 4 || strings.Count(got, "created") != 3 {
+			t.Errorf("compacts %v: at revision %d it has\n%s", compacts, sum.Revision, got)
+		}
+	}
 }
 
 func TestSnapshotOfEtcd(t *testing.T) {

@@ -34,6 +34,9 @@ type Options struct {
 	Owner *auth.TenantSettings
 	// PageBytes is about how much is read at once, 0 for 4 MiB.
 	PageBytes int
+	// StopWrites, if not nil, returns once the store takes no more writes, so that the snapshot
+	// has the last one. Write calls it as late as it can, and again in each further attempt.
+	StopWrites func() error
 }
 
 const defaultPageBytes = 4 << 20
@@ -162,6 +165,11 @@ func (w *writer) finish(b *bucketWriter) error {
 // newest writes the keys as of now. Deletions of that revision are not in it, so it counts
 // as compacted.
 func (w *writer) newest(ctx context.Context) error {
+	if w.opts.StopWrites != nil {
+		if err := w.opts.StopWrites(); err != nil {
+			return err
+		}
+	}
 	at, err := w.keys(ctx, 0)
 	w.summary.Compacted = at + 1
 	w.summary.Revision = at + 1

@@ -8,6 +8,7 @@
 //  1. Nothing changes until the whole file is verified.
 //  2. The old shard is only read. It serves until package hosting fences and replaces it.
 //  3. The new shard is compacted above every revision of the old one.
+//  4. If the old shard answers, a file has its last write before it is replaced.
 package online
 
 import (
@@ -20,6 +21,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
 )
@@ -38,6 +40,8 @@ type Config struct {
 	Users *auth.Keeper
 	// Temp is the directory for temporary files.
 	Temp string
+	// Save writes a tenant's shard to a file that the node keeps, and says where that is.
+	Save func(context.Context, kv.ShardID, etcdfile.Options) (string, error)
 	Log  *slog.Logger
 }
 

@@ -5,8 +5,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
+	"iter"
 	"slices"
+	"sync"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
@@ -36,14 +39,15 @@ type RestoreOptions struct {
 func (s *Service) Restore(
 	ctx context.Context, src *Source, opts RestoreOptions,
 ) (*kvjson.RestoredTenant, error) {
-	j := &restoreJob{Config: s.cfg, src: src, opts: opts}
+	j := &restoreJob{Config: s.cfg, src: src, opts: opts, hasRoom: s.roomChecker(ctx)}
 	if err := j.run(ctx); err != nil {
 		s.restores.WithLabelValues("failed").Inc()
 		return nil, err
 	}
 	s.restores.WithLabelValues("done").Inc()
 	s.cfg.Log.Info("tenant restored", "tenant", j.done.Name, "shard", j.done.Shard,
-		"from_revision", int64(j.done.From), "revision", int64(j.done.Revision), event.Repair)
+		"from_revision", int64(j.done.From), "revision", int64(j.done.Revision),
+		"saved", j.done.Saved, event.Repair)
 	return &j.done, nil
 }
 
@@ -55,6 +59,9 @@ type restoreJob struct {
 	// store is the new shard, and filled the revision of the file in it.
 	store  kv.Store
 	filled kv.Revision
+	// hasOldData is set once the old shard has answered that it has had a write.
+	hasOldData bool
+	hasRoom    func() error
 }
 
 func (j *restoreJob) run(ctx context.Context) error {
@@ -70,9 +77,12 @@ func (j *restoreJob) run(ctx context.Context) error {
 			"restore makes a cluster of the file", int64(first), int64(kv.BumpMax))
 	}
 	quota, err := j.quota(ctx)
+	saveMore, stopSaving := iter.Pull(j.saving(ctx))
+	defer stopSaving()
 	n := auth.NewTenant{
 		Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Share: j.src.saved.Share,
-		Prepare: j.fill, Finish: j.raiseRevision, Force: j.opts.Force, Former: j.src.former,
+		Prepare: andThen(j.fill, saveMore), Finish: andThen(j.raiseRevision, saveMore),
+		Force: j.opts.Force, Former: j.src.former,
 	}
 	if err == nil && j.done.Created && len(n.Users) == 0 {
 		j.done.User, j.done.Password = old.Name, rand.Text()
@@ -82,6 +92,41 @@ func (j *restoreJob) run(ctx context.Context) error {
 		return err
 	}
 	return j.Users.RestoreTenant(ctx, n, old.Shard)
+}
+
+// saving saves the old shard in two steps, and yields the result of each. The first step writes
+// most of the file while the shard serves. The second adds the last writes, once it is fenced.
+func (j *restoreJob) saving(ctx context.Context) iter.Seq[error] {
+	return func(yield func(error) bool) {
+		if !j.hasOldData {
+			return
+		}
+		isFenced := sync.OnceValue(func() bool { return yield(nil) })
+		isAbandoned := false
+		opts := etcdfile.Options{HasRoom: j.hasRoom, StopWrites: func() error {
+			if isAbandoned = !isFenced(); isAbandoned {
+				return context.Canceled
+			}
+			return nil
+		}}
+		var err error
+		if j.done.Saved, err = j.Save(ctx, j.src.old.Shard, opts); err != nil && !isAbandoned {
+			yield(fmt.Errorf("the tenant is unchanged, since its data can't be saved: %w", err))
+		}
+	}
+}
+
+// andThen returns a step of hosting.Fill that is followed by a step of saving.
+func andThen(
+	step func(context.Context, kv.ShardID) error, saveMore func() (error, bool),
+) func(context.Context, kv.ShardID) error {
+	return func(ctx context.Context, shard kv.ShardID) error {
+		err := step(ctx, shard)
+		if err == nil {
+			err, _ = saveMore()
+		}
+		return err
+	}
 }
 
 // quota returns 0 if the tenant keeps its own, which may change during the restore.
@@ -119,6 +164,9 @@ func (j *restoreJob) oldRevision(ctx context.Context) (kv.Revision, error) {
 	old, err := j.Node.Tenant(ctx, j.src.old.Shard)
 	if err == nil {
 		state, err = backup.ModeOf(ctx, old.(backup.TenantStore))
+	}
+	if err == nil && state.Revision > kv.FirstRevision {
+		j.hasOldData = true
 	}
 	if errors.Is(err, kv.ErrTenantLost) {
 		state.Revision, err = j.lostRevision(ctx)

@@ -192,7 +192,7 @@ func (s *Service) roomChecker(ctx context.Context) func() error {
 			return err
 		}
 		return kv.Because(kv.ErrNoSpace, "the disk of node %s has too little space for temporary "+
-			"files of twice the tenant's size; ask another node", st.Name)
+			"files of twice the tenant's size, and a copy of its data; ask another node", st.Name)
 	}
 }
 
@@ -245,8 +245,7 @@ func (s *Service) LoadPast(
 	return src, err
 }
 
-// A rewind can't be taken back. So it may go further than it was asked to only by imprecisionMax,
-// or by this share of the way.
+// A rewind may go further than it was asked to only by imprecisionMax, or by this share of the way.
 const (
 	imprecisionMax   = 5 * time.Second
 	imprecisionShare = 100

@@ -46,7 +46,7 @@ func (c *restoreCommand) previewRewind(cmd *cobra.Command, name string, to kv.Re
 	}
 	return c.printDryRun(cmd, tenantDryRun{Action: "rewind", Name: name, Now: &t, To: to},
 		fmt.Sprintf("the tenant %s from revision %d to %d: the writes in between and its history "+
-			"would be lost", name, t.Revision, to))
+			"would remain only in a file", name, t.Revision, to))
 }
 
 // previewRestore does not read the backup: only the cluster can tell whether it accepts that.
@@ -60,8 +60,8 @@ func (c *restoreCommand) previewRestore(cmd *cobra.Command, name, file string) e
 	case err != nil:
 		return err
 	default:
-		what += fmt.Sprintf("%s, its leases and its history up to revision %d would be lost",
-			keysOfTenant(&t), t.Revision)
+		what += fmt.Sprintf("%s, its leases and its history up to revision %d would be "+
+			"replaced", keysOfTenant(&t), t.Revision)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: a dry run checks neither the name nor the backup")
 	return c.printDryRun(cmd, plan, what)

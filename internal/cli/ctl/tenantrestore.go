@@ -38,10 +38,11 @@ func newTenantRestore() *cobra.Command {
 backup of a tenant or a cluster, or a snapshot of etcd. It may also be -, or the bucket
 or folder of scheduled backups. From these, --at takes the keys of a time.
 
-A tenant that exists loses all its data, and keeps its users and limits. A new one gets
-a user as with miruvor tenant create. The revision is raised above all that clients can
-have seen, and compacted, so that they list again. With --bump-revision 0, a new tenant
-keeps the revisions of the file, and the history of a snapshot of etcd.
+A tenant that exists keeps its users and limits, and the node saves its earlier data to
+a file. A new one gets a user as with miruvor tenant create. The revision is raised above
+all that clients can have seen, and compacted, so that they list again. With
+--bump-revision 0, a new tenant keeps the revisions of the file, and the history of a
+snapshot of etcd.
 
 If the command is interrupted, the tenant has the old data or the new. Run it again.`,
 		Example: `  miruvor backup shop.backup --tenant shop
@@ -113,8 +114,8 @@ func newTenantRewind() *cobra.Command {
 		Use:   "rewind NAME --revision REVISION | --at TIME",
 		Short: "Return a tenant to an earlier revision or time",
 		Long: `Give a tenant the keys that it had earlier, as far back as its last compaction.
-All later writes are lost; miruvor backup --tenant saves them first. The revision is
-raised and compacted, so that clients list again.`,
+The node first saves the tenant to a file, from which miruvor tenant restore brings the
+later writes back. The revision is raised and compacted, so that clients list again.`,
 		Example: `  miruvor tenant rewind shop --revision 81233
   miruvor tenant rewind kube1 --at '3 minutes ago'`,
 		RunE: c.rewind,
@@ -201,6 +202,11 @@ func (c *restoreCommand) run(cmd *cobra.Command, job httpclient.Job, fields ...t
 		{"revision", int64(t.Revision)},
 		{"history", fmt.Sprintf("from revision %d on", int64(max(t.Compacted, 1)))},
 	}...)
+	if t.Saved != "" {
+		fields = append(fields, term.Field{"earlier keys", t.Saved}, term.Field{
+			"to go back", fmt.Sprintf("miruvor tenant restore %s FILE, with that file", t.Name),
+		})
+	}
 	if t.Password != "" {
 		fields = append(fields, term.Field{"user", t.User}, term.Field{"password", t.Password})
 	}

@@ -17,6 +17,9 @@ type RestoredTenant struct {
 	Leases    int64       `json:"leases"`
 	// Nameless means that the file does not say whose keys it has.
 	Nameless bool `json:"nameless,omitempty"`
+	// Saved is "PATH on NODE": the file with the data that was replaced. It is empty if the tenant
+	// had none, or did not answer.
+	Saved string `json:"saved,omitempty"`
 	// Created is true for a new tenant. User and Password are set if it has a new user.
 	Created  bool   `json:"created"`
 	User     string `json:"user,omitempty"`
