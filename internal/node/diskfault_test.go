@@ -21,7 +21,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
@@ -127,7 +126,7 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 }
 
 // TestDiskThatFillsUp fills the disk to its last byte, without a warning to the node. The node
-// refuses puts, and goes on by itself once there is room. A failed flush of RocksDB stops it.
+// refuses puts, and goes on by itself once there is room.
 func TestDiskThatFillsUp(t *testing.T) {
 	t.Parallel()
 	for _, files := range []string{"/log/", ".sst", "MANIFEST"} {
@@ -145,16 +144,8 @@ func TestDiskThatFillsUp(t *testing.T) {
 		})
 		isFull := func() bool { return n.Findings().Has(1, health.DiskFull) }
 		poll(t.Context(), pollPause, func() bool { return isFull() || n.cause.Load() != nil })
-		want := kv.ErrNoSpace
-		if n.dir.Desc.Engine == storage.RocksDB && files != "/log/" {
-			want = kv.ErrStopped
-		}
-		if _, err := putAll(t.Context(), n, count, 1); !errors.Is(err, want) {
+		if _, err := putAll(t.Context(), n, count, 1); !errors.Is(err, kv.ErrNoSpace) {
 			t.Fatalf("%s: a put gets %v", files, err)
-		}
-		if errors.Is(want, kv.ErrStopped) {
-			writing.Wait()
-			continue
 		}
 		for _, f := range n.Findings() {
 			if f.Kind == health.DiskFull && strings.Contains(f.Remedy, "delete") {

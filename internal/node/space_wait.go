@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -84,6 +85,11 @@ func (fs waitingFS) open(open func() (vfs.File, error)) (vfs.File, error) {
 // Rename implements vfs.FS.
 func (fs waitingFS) Rename(from, to string) error {
 	return fs.waits.repeat(func() error { return fs.FS.Rename(from, to) })
+}
+
+// MkdirAll implements vfs.FS.
+func (fs waitingFS) MkdirAll(dir string, perm os.FileMode) error {
+	return fs.waits.repeat(func() error { return fs.FS.MkdirAll(dir, perm) })
 }
 
 // Unwrap implements vfs.FS.

@@ -13,8 +13,8 @@ import (
 type Options struct {
 	// FS is where the files are; nil is the operating system's disk.
 	FS vfs.FS
-	// WaitingFS is FS with writes that wait while the disk is full; nil is FS. Pebble uses it for
-	// the writes whose failure would end the engine.
+	// WaitingFS is FS with writes that wait while the disk is full; nil is FS. An engine uses it
+	// for the writes whose failure would end it.
 	WaitingFS vfs.FS
 	// CacheBytes is the size of the block cache, 0 for 128 MiB. It may shrink while many
 	// memtables wait to be flushed.

@@ -91,11 +91,16 @@ class Listener : public EventListener {
   void OnCompactionCompleted(DB*, const CompactionJobInfo& info) override {
     rocksCompacted(owner_, info.status.ok());
   }
+  void OnTableFileCreationStarted(const TableFileCreationBriefInfo& info) override {
+    next_file_is_impatient = info.reason == TableFileCreationReason::kCompaction;
+  }
   void OnBackgroundError(BackgroundErrorReason reason, Status* s) override {
     rocks_result r = result(*s);
     bool compaction = reason == BackgroundErrorReason::kCompaction;
     rocksFailed(owner_, r.code, compaction, r.text);
     free(r.text);
+    // RocksDB tries again after a second. If it kept the error, it would never compact again.
+    if (compaction && s->IsNoSpace()) *s = Status::OK();
   }
   void OnStallConditionsChanged(const WriteStallInfo& info) override {
     rocksStalls(owner_, info.condition.cur == WriteStallCondition::kStopped);
@@ -346,6 +351,7 @@ struct rocks_table {
 
 rocks_result rocks_table_new(rocks_db* d, const char* path, rocks_table** table) {
   auto t = std::make_unique<rocks_table>(d->options);
+  next_file_is_impatient = true;
   rocks_result r = result(t->writer.Open(path));
   if (r.code == ROCKS_OK) *table = t.release();
   return r;

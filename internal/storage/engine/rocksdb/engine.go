@@ -53,7 +53,7 @@ type Engine struct {
 	engine.Options
 	events *events
 	// self and files are the handles through which callbacks find the events and the file
-	// system.
+	// systems.
 	self, files cgo.Handle
 	// open is locked for reading by all calls of the engine, so that none uses a closed
 	// one.
@@ -75,11 +75,12 @@ func Open(dir string, opts engine.Options) (*Engine, error) {
 	opts = opts.WithDefaults()
 	e := &Engine{dir: dir, Options: opts, events: newEvents(&opts), tableBytes: tableBytesMax}
 	e.FS = cmp.Or[vfs.FS](opts.FS, vfs.Default)
-	e.events.manifest = newManifest(e.FS, dir)
+	e.WaitingFS = cmp.Or(opts.WaitingFS, e.FS)
+	e.events.manifest = newManifest(e.WaitingFS, dir)
 	e.reclaimer = newReclaimer()
 	e.self = cgo.NewHandle(e.events)
-	if e.FS != vfs.Default {
-		e.files = cgo.NewHandle(opts.FS)
+	if e.WaitingFS != vfs.Default {
+		e.files = cgo.NewHandle(&e.Options)
 	}
 	if err := e.start(); err != nil {
 		if e.db != nil { // its threads would go on, and ask for files
@@ -165,7 +166,8 @@ func (e *Engine) makeDir() error {
 		missing = append(missing, path)
 	}
 	ingests := e.FS.PathJoin(e.dir, ingestDir)
-	if err := errors.Join(e.FS.RemoveAll(ingests), e.FS.MkdirAll(ingests, 0o755)); err != nil {
+	err := errors.Join(e.FS.RemoveAll(ingests), e.WaitingFS.MkdirAll(ingests, 0o755))
+	if err != nil {
 		return fmt.Errorf("rocksdb: make %s: %w", ingests, err)
 	}
 	for _, path := range missing {

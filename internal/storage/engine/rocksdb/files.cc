@@ -4,6 +4,8 @@
 // slow disks or keeps all in memory, and that of tests, in which disks fail and lose power.
 // Reads that miss the cache take some 5 % more processor time than with the system's files.
 
+#include <utility>
+
 #include <rocksdb/file_system.h>
 
 #include "files.h"
@@ -130,7 +132,8 @@ class Files : public FileSystem {
   }
   IOStatus NewWritableFile(const std::string& name, const FileOptions&,
                            std::unique_ptr<FSWritableFile>* out, IODebugContext*) override {
-    return open<WriteFile>(name, FILES_CREATE, out);
+    bool impatient = std::exchange(next_file_is_impatient, false);
+    return open<WriteFile>(name, impatient ? FILES_CREATE_IMPATIENT : FILES_CREATE, out);
   }
   IOStatus ReopenWritableFile(const std::string& name, const FileOptions&,
                               std::unique_ptr<FSWritableFile>* out, IODebugContext*) override {

@@ -18,6 +18,8 @@ import (
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // files.cc implements RocksDB's file system on these functions.
@@ -30,7 +32,7 @@ func answer(size int64, err error) C.rocks_result {
 		return r
 	case errors.Is(err, fs.ErrNotExist):
 		r.code = C.ROCKS_MISSING
-	case errors.Is(err, syscall.ENOSPC):
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		r.code = C.ROCKS_NO_SPACE
 	default:
 		r.code = C.ROCKS_FAILED
@@ -47,12 +49,18 @@ func opened(f io.Closer, err error) C.rocks_result {
 	return answer(int64(cgo.NewHandle(f)), nil)
 }
 
+func optionsOf(files C.uintptr_t) *engine.Options {
+	return cgo.Handle(files).Value().(*engine.Options)
+}
+
 //export rocksFilesOpen
 func rocksFilesOpen(files C.uintptr_t, name *C.char, how C.int) C.rocks_result {
-	disk, path := cgo.Handle(files).Value().(vfs.FS), C.GoString(name)
+	disk, path := optionsOf(files).WaitingFS, C.GoString(name)
 	switch how {
 	case C.FILES_CREATE:
 		return opened(disk.Create(path, vfs.WriteCategoryUnspecified))
+	case C.FILES_CREATE_IMPATIENT:
+		return opened(optionsOf(files).FS.Create(path, vfs.WriteCategoryUnspecified))
 	case C.FILES_REOPEN:
 		return opened(disk.OpenReadWrite(path, vfs.WriteCategoryUnspecified))
 	case C.FILES_DIR:
@@ -63,7 +71,7 @@ func rocksFilesOpen(files C.uintptr_t, name *C.char, how C.int) C.rocks_result {
 
 //export rocksFilesDo
 func rocksFilesDo(files C.uintptr_t, what C.int, name, other *C.char) C.rocks_result {
-	disk, path := cgo.Handle(files).Value().(vfs.FS), C.GoString(name)
+	disk, path := optionsOf(files).WaitingFS, C.GoString(name)
 	switch what {
 	case C.FILES_STAT, C.FILES_IS_DIR:
 		info, err := disk.Stat(path)

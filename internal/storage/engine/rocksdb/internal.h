@@ -25,6 +25,10 @@ rocks_result result(const rocksdb::Status& s);
 // make_env is an environment whose files are those of a vfs.FS.
 std::unique_ptr<rocksdb::Env> make_env(uintptr_t files);
 
+// next_file_is_impatient says that the next file which this thread creates does not wait for space.
+// It is a table of a compaction or an ingest, which gives its space back when it fails.
+inline thread_local bool next_file_is_impatient = false;
+
 // make_statistics returns the statistics that failed_reads needs.
 std::shared_ptr<rocksdb::Statistics> make_statistics();
 

@@ -46,8 +46,11 @@ func (e *Engine) garbage() int64 {
 
 // Lag implements engine.Engine.
 func (e *Engine) Lag() engine.Lag {
+	// Only the next commit flushes an overfull memtable, so its excess must not pause the writers.
+	excess := max(0, e.number("cur-size-active-mem-table")-int64(e.MemtableBytes))
+	unflushed := e.number("cur-size-all-mem-tables") - excess
 	switch tables := e.number("num-files-at-level0"); {
-	case tables >= l0Behind || e.number("cur-size-all-mem-tables") >= int64(e.UnflushedBytes):
+	case tables >= l0Behind || unflushed >= int64(e.UnflushedBytes):
 		return engine.Behind
 	case tables >= l0Strained:
 		return engine.Strained
