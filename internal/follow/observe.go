@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		return err
 	}
 	found, head, unseen := d.lookAt(ctx, source, r)
-	if found == kv.SourceWritable && r.Forced && r.mayLeadTo(head.Revision) {
+	if found == kv.SourceWritable && r.Forced && d.mayLeadTo(r, head.Revision) {
 		if err = d.fenceOld(ctx, source, r); err == nil {
 			found = kv.SourceFenced
 			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
@@ -57,10 +58,14 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 
 // mayLeadTo reports whether the old source can have reached a revision by its own writes. Otherwise
 // it was restored, perhaps with a bump like ForcedBump, or is a new cluster with the same ID.
-func (r *record) mayLeadTo(rev kv.Revision) bool {
+func (s *Store) mayLeadTo(r *record, rev kv.Revision) bool {
 	last := r.Last
 	if r.Loss != nil && r.Loss.Recovered {
-		last -= recovery.RevisionsSkipped
+		m := cmp.Or(s.cfg.Cluster, s).shardMap()
+		if s.tenant != nil {
+			m = m.Of(s.tenant.Shard())
+		}
+		last -= cmp.Or(m.System.Gap.Skipped, recovery.RevisionsSkipped) // 0.4.0 records no gap
 	}
 	return last <= rev && rev < last+ForcedBump/2
 }

@@ -67,13 +67,3 @@ func RevisionAfter(rev Revision, then, now time.Time) Revision {
 	}
 	return rev + max(floor-RevisionOfTime(then), RestoreBumpMin)
 }
-
-// SkipFrom returns where a store goes on that skips some revisions after last. It stops at floor,
-// the RevisionOfTime of now, if that comes sooner: no lost node has got that far, and a later
-// restore has to get above the result.
-func SkipFrom(last, skipped, floor Revision) Revision {
-	if last < floor {
-		return min(last+skipped, floor)
-	}
-	return last + skipped
-}

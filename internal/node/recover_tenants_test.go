@@ -3,6 +3,8 @@ package node
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -50,6 +52,73 @@ func recoverByPlan(dir string) error {
 	return repair.ApplyPlan(dir, plan)
 }
 
+// wantSkipped checks all keys of a store, and that a recovery has skipped its revisions.
+func wantSkipped(t *testing.T, s kv.Store, keys string) {
+	t.Helper()
+	resp, err := s.Range(t.Context(), kv.RangeRequest{})
+	if err != nil || resp.Revision <= recovery.RevisionsSkipped {
+		t.Fatalf("the revision is %v: %v", resp.Revision, err)
+	}
+	wantContents(t, s, fmt.Sprint(resp.Revision, " ", keys))
+}
+
+// resumeWatch returns the first response to a watch of all keys.
+func resumeWatch(t *testing.T, s kv.Store, from kv.Revision) kv.WatchResponse {
+	t.Helper()
+	stream, err := s.Watch(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stream.Close()
+	if _, err := stream.Add(kv.WatchRequest{Range: kv.PrefixRange(nil), From: from}); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := stream.Next(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp
+}
+
+// A single node is recovered from an older copy, and later from the same copy again. Revisions only
+// rise, and a watch that has seen a lost write ends as compacted.
+func TestRecoveryOfAnOlderCopyNeverGoesBack(t *testing.T) {
+	t.Parallel()
+	c := newTenantCluster(t, 1, DurabilityOS)
+	tenant := addTenant(t, c.nodes[0], 0)
+	stores := func() []kv.Store { return []kv.Store{c.nodes[0], tenantOn(t, c.nodes[0], tenant)} }
+	for _, s := range stores() {
+		putInto(t, s, "k", "kept")
+	}
+	copies := []string{c.copyOf(0), filepath.Join(t.TempDir(), "again")}
+	if err := os.CopyFS(copies[1], os.DirFS(copies[0])); err != nil {
+		t.Fatal(err)
+	}
+	c.start(0)
+	c.awaitReady(0)
+	for _, dir := range copies {
+		var seen []kv.Revision
+		for _, s := range stores() {
+			seen = append(seen, putInto(t, s, "k", "lost"))
+		}
+		c.stop(0)
+		if _, err := repair.Recover(dir); err != nil {
+			t.Fatal(err)
+		}
+		c.configs[0].Dir = dir
+		c.start(0)
+		c.awaitReady(0)
+		for i, s := range stores() {
+			if rev := putInto(t, s, "k", "new"); rev <= seen[i] {
+				t.Fatalf("store %d goes on at %v, after %v", i, rev, seen[i])
+			}
+			if resp := resumeWatch(t, s, seen[i]+1); resp.Compacted == 0 {
+				t.Errorf("store %d: a watch that has seen the lost write gets %+v", i, resp)
+			}
+		}
+	}
+}
+
 func TestRecoverTenants(t *testing.T) {
 	t.Parallel()
 	for name, recoverDir := range map[string]func(string) error{
@@ -83,10 +152,9 @@ func TestRecoverTenants(t *testing.T) {
 			if _, err := tenantOn(t, n, a).LeaseRevoke(t.Context(), tenantLease); err != nil {
 				t.Fatal(err)
 			}
-			const skipped kv.Revision = recovery.RevisionsSkipped
-			wantContents(t, n, fmt.Sprint(skipped+2, " k=default"))
-			wantContents(t, tenantOn(t, n, a), fmt.Sprint(skipped+4, " k=a"))
-			wantContents(t, tenantOn(t, n, b), fmt.Sprint(skipped+2, " l=v"))
+			wantSkipped(t, n, "k=default")
+			wantSkipped(t, tenantOn(t, n, a), "k=a")
+			wantSkipped(t, tenantOn(t, n, b), "l=v")
 			c.checkStopped()
 		})
 	}
@@ -155,7 +223,7 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	c.start(0)
 	c.awaitReady(0)
 	n = c.nodes[0]
-	wantContents(t, tenantOn(t, n, whole), "r2 k=v")
+	wantSkipped(t, tenantOn(t, n, whole), "k=v")
 	if _, err := n.Tenant(t.Context(), lost); !errors.Is(err, kv.ErrTenantLost) {
 		t.Errorf("the lost tenant: %v", err)
 	}

@@ -58,14 +58,18 @@ type Shard struct {
 	Retired Retired `json:",omitempty"`
 	// Restored is set for the system shard of a cluster that has begun with a backup.
 	Restored *Restored `json:",omitempty"`
-	// Gap is set for the system shard, and for a tenant, if a recovery may have lost writes.
+	// Gap is set for the system shard, and for a tenant, by a recovery.
 	Gap Gap `json:",omitzero"`
 	// Tenant is set for the shard of a tenant.
 	Tenant *Tenant `json:",omitempty"`
 }
 
 // Gap has the revisions whose writes a recovery may have lost: those above After, and below Until.
-type Gap struct{ After, Until kv.Revision }
+type Gap struct {
+	After, Until kv.Revision
+	// Skipped is how far Until is above the last revision that a survivor knew.
+	Skipped kv.Revision `json:",omitempty"`
+}
 
 // Hides reports whether a client that resumes a watch at a revision may have seen a lost write.
 // current is the store's revision, which is below the gap once it has copied another cluster.

@@ -8,7 +8,7 @@
 // replica and those with identical data form a new Raft group; all others are deleted,
 // and copied again once the cluster runs.
 //
-// Each tenant is recovered by itself. One that has kept a quorum keeps its revision too.
+// Each tenant is recovered by itself. All skip revisions, since survivors may be older copies.
 //
 // Without a plan, a node revives its own replicas. Other survivors may have a newer map than its
 // system shard, so that is suspended until the node has asked them (Suspend, Resume).

@@ -39,7 +39,7 @@ type Shard struct {
 	// Source is the shard whose replicas have the data, and Last the end of their logs.
 	Source kv.ShardID       `json:"source"`
 	Last   raftlog.Position `json:"last"`
-	// Revision is the one after which a tenant continues, 0 if it has lost none.
+	// Revision is the one after which a tenant continues.
 	Revision kv.Revision `json:"revision,omitempty"`
 }
 
@@ -65,8 +65,16 @@ const (
 	idsSkipped = 1 << 20
 )
 
-// Skip returns the revision that follows a survivor's last one. floor is that of kv.SkipFrom.
-func Skip(last, floor kv.Revision) kv.Revision { return kv.SkipFrom(last, RevisionsSkipped, floor) }
+// Skip returns the revision that follows a survivor's last one. That is floor, the
+// kv.RevisionOfTime of now: it is above all that clients have seen, even if the survivor is a copy
+// from before another recovery or a restore, and a later restore gets above it. Skip ignores a
+// clock that is behind the store, or beyond the year 2096.
+func Skip(last, floor kv.Revision) kv.Revision {
+	if last < floor && floor <= kv.BumpMax/2 {
+		return floor
+	}
+	return last + RevisionsSkipped
+}
 
 // Count returns how many recoveries a cluster has had, by the versions that its map has skipped.
 func Count(m *placement.Map) uint64 { return m.Version() / idsSkipped }
@@ -76,7 +84,7 @@ var ErrNoSystemShard = kv.Invalid("there is no replica of the system shard (shar
 	"the users and the leases: recover with a node that has one, or restore a backup")
 
 // NewPlan returns the plan for the survivors' reports. lost has the names or IDs of all other
-// members. floor is that of kv.SkipFrom. Its errors are kv.ErrInvalid.
+// members. floor is that of Skip. Its errors are kv.ErrInvalid.
 func NewPlan(reports []*Report, lost []string, floor kv.Revision) (*Plan, error) {
 	if len(reports) == 0 {
 		return nil, ErrNoSystemShard
@@ -117,7 +125,8 @@ type planner struct {
 	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
 	epoch        uint64
 	firstReplica kv.ReplicaID
-	floor        kv.Revision
+	// floor is that of Skip, and lastRevision the highest Report.Revision.
+	floor, lastRevision kv.Revision
 }
 
 func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, error) {
@@ -141,9 +150,15 @@ func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, erro
 	return &p.Plan, p.Map.Validate()
 }
 
-// markGap records from which revision on the default tenant may have lost writes.
+// markGap records from which revision on the default tenant may have lost writes. Complete
+// shards may be older copies, so the gap has at least the revisions that no survivor knows.
 func (p *planner) markGap(sources map[kv.ShardID]*source) {
-	gap := placement.Gap{After: p.Revision, Until: p.Revision}
+	gap := placement.Gap{Until: p.Revision, Skipped: p.Revision - p.lastRevision}
+	for id, s := range sources {
+		if !id.IsSystem() {
+			gap.After = max(gap.After, s.Revision)
+		}
+	}
 	for _, s := range p.Shards[1:] {
 		switch source := sources[s.Source]; {
 		case s.State == Complete:
@@ -153,9 +168,7 @@ func (p *planner) markGap(sources map[kv.ShardID]*source) {
 			gap.After = min(gap.After, source.Revision)
 		}
 	}
-	if gap.After < gap.Until {
-		p.Map.System.Gap = gap
-	}
+	p.Map.System.Gap = gap
 }
 
 func newPlanner(reports []*Report, old *placement.Map, floor kv.Revision) *planner {
@@ -169,6 +182,7 @@ func newPlanner(reports []*Report, old *placement.Map, floor kv.Revision) *plann
 	for _, r := range reports {
 		p.Reports[r.Identity.Node] = sum(r)
 		p.Revision = max(p.Revision, Skip(r.Revision, floor))
+		p.lastRevision = max(p.lastRevision, r.Revision)
 		p.lastShard, p.lastTenant = max(p.lastShard, r.LastShard), max(p.lastTenant, r.LastTenant)
 		p.logged[r.Identity.Node] = r.Logged
 		for _, rep := range r.Replicas {

@@ -226,11 +226,18 @@ func TestPlanStaysBelowLaterRestores(t *testing.T) {
 	last, epochs := report.Revision, map[uint64]bool{}
 	for floor, want := range map[kv.Revision]kv.Revision{
 		last: last + RevisionsSkipped, last + 1e6: last + 1e6, last + 2e6: last + 2e6,
+		1 << 46: 1 << 46,
 	} {
 		p, err := NewPlanAlone(report, floor)
 		if err != nil || p.Revision != want || epochs[p.Shards[0].MemberEpoch] {
 			t.Fatalf("for %d it plans %+v, after the epochs %v: %v", floor, p, epochs, err)
 		}
 		epochs[p.Shards[0].MemberEpoch] = true
+	}
+}
+
+func TestSkipIgnoresAClockBeyond2096(t *testing.T) {
+	if got := Skip(5, kv.BumpMax); got != 5+RevisionsSkipped {
+		t.Errorf("it goes on after %v", got)
 	}
 }

@@ -46,7 +46,8 @@ func TestEachTenantIsRecoveredByItself(t *testing.T) {
 		}
 	}
 	want := []string{
-		"s1 -m [n1] behind, s2 m- [n1] behind", "whole [n1 n2] 0", "behind [n2] 100000008",
+		"s1 -m [n1] behind, s2 m- [n1] behind", "whole [n1 n2] 100000007",
+		"behind [n2] 100000008",
 		"lost [n1 n2] 10100000000", "recovered-1000005 [n2] 100000002",
 	}
 	if !slices.Equal(got, want) || p.Map.HasRemoved(lost) || !p.Map.HasRemoved(missed+1) {

@@ -271,5 +271,5 @@ func descriptorIn(entry *raftpb.Entry) (placement.Descriptor, error) {
 	return placement.DecodeDescriptor(change.GetContext())
 }
 
-// floorNow returns the floor of kv.SkipFrom.
+// floorNow returns the floor of recovery.Skip.
 func floorNow() kv.Revision { return kv.RevisionOfTime(time.Now()) }
