@@ -27,7 +27,7 @@ func (t *Tables) listing() tenancy.Listing {
 // joined returns the tables of a record with the tenants of a catalog.
 func (t Tables) joined(c *tenancy.Catalog) Tables {
 	record := t
-	t.Tenants, t.Users = c.Tenants, slices.Clone(t.Users)
+	t.Tenants, t.Users, t.Held = c.Tenants, slices.Clone(t.Users), nil
 	for i := range t.Users {
 		u := &t.Users[i]
 		listed, _ := record.Tenant(u.Tenant)

@@ -39,9 +39,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		}
 		after = after.placed(v.catalog)
 		if err == nil && k.host != nil {
-			err = k.prepareJoins(ctx, v, &after)
-		}
-		if err == nil && k.host != nil {
+			after.noteRevoked(v)
 			err = k.limitUsers(ctx, &v.tables, &after)
 		}
 		return after, err
@@ -119,7 +117,12 @@ func (k *Keeper) tryCommit(
 	if made.before = before; err != nil {
 		return made, false, err
 	}
-	made.version, err = k.replace(ctx, made.before, after)
+	if k.host != nil {
+		if before, err = k.prepareJoins(ctx, before, &after); err != nil {
+			return made, errors.Is(err, kv.ErrConflict), err
+		}
+	}
+	made.version, err = k.replace(ctx, before, after)
 	if again = errors.Is(err, kv.ErrConflict); !again {
 		made.after = &after
 	}

@@ -94,7 +94,7 @@ func (r *rights) route(u *User, asked string, q target) (*Tenant, error) {
 		}
 	}
 	switch {
-	case home.Paused || r.paused:
+	case home.Paused || r.paused || r.isHeld():
 		return nil, kv.ErrRerouted
 	case home.HasOwnKeys() || !r.view.catalog.HasPrefixes():
 		return home, nil

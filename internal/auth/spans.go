@@ -43,6 +43,8 @@ type rights struct {
 	// view and paused are set in a view. paused means that the user may be passing to a tenant.
 	view   *view
 	paused bool
+	// held is set in a view whose record has the user in Held.
+	held bool
 }
 
 // rightsOf collects the permissions of a user's roles. Roles that don't exist have none.

@@ -73,6 +73,8 @@ type User struct {
 	Roles        []string `json:"roles,omitempty"`
 	// Limited keeps the user to its roles in a tenant with a key space of its own: see IsLimited.
 	Limited bool `json:"limited,omitempty"`
+	// Revoked is set once the user has lost all its permissions in the default tenant: see joins.
+	Revoked bool `json:"revoked,omitempty"`
 	// PasswordRevision is the revision of the tables in which the user got the
 	// password. JSON Web Tokens of earlier revisions are invalid. 0 is unknown.
 	PasswordRevision uint64 `json:"password_revision,omitempty"`
@@ -112,6 +114,8 @@ type Tables struct {
 	// SignedOut has the tokens that have ended before their time. Like TokenKey, it stays in its
 	// cluster.
 	SignedOut map[tokenID]signOut `json:"signed_out,omitempty"`
+	// Held is only in the record. It has the users whose requests wait for a join: see Keeper.hold.
+	Held []string `json:"held,omitempty"`
 }
 
 // IsEmpty reports whether there is no user, role or tenant.
@@ -120,7 +124,7 @@ func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles)+len(t.Tenants
 // Portable returns the tables for a backup, without the token signing key and dropped shards.
 func (t *Tables) Portable() *Tables {
 	portable := *t
-	portable.TokenKey, portable.SignedOut, portable.Dropped = nil, nil, nil
+	portable.TokenKey, portable.SignedOut, portable.Dropped, portable.Held = nil, nil, nil, nil
 	return &portable
 }
 

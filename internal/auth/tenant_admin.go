@@ -68,7 +68,7 @@ func (k *Keeper) UpdateTenant(ctx context.Context, name string, u TenantUpdate) 
 		after, err = users(v.tables)
 	}
 	if err == nil {
-		err = k.checkJoins(ctx, v, &after)
+		_, err = k.checkJoins(ctx, v, &after)
 	}
 	if err = cmp.Or(err, cmp.Or(u.Share, &t.Share).Check()); err == nil && u.Prepare != nil {
 		err = u.Prepare(ctx, t.Shard)

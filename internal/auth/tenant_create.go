@@ -158,7 +158,7 @@ func (k *Keeper) checkNew(ctx context.Context, v *view, n *NewTenant) error {
 		return err
 	}
 	if !n.Adopt && n.Finish == nil { // otherwise the tenant will have keys when its users join
-		if err := k.checkJoins(ctx, v, &after); err != nil {
+		if _, err := k.checkJoins(ctx, v, &after); err != nil {
 			return err
 		}
 	}

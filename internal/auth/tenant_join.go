@@ -19,16 +19,33 @@ type join struct {
 	to   *Tenant
 }
 
-// joins returns those that a change makes.
-func joins(v *view, after *Tables) (all []join) {
+// joins returns those that a change makes. A user that has never had permissions has no keys, and
+// makes none. One that has lost them is refused, since nothing tells which keys are its own.
+func joins(v *view, after *Tables) (all []join, _ error) {
 	for _, u := range after.Users {
 		was, to := v.rights[u.Name], after.named(u.Tenant)
-		if was != nil && was.home == defaultTenant && to != nil && to.HasOwnKeys() &&
-			len(was.read)+len(was.write) > 0 {
+		switch {
+		case was == nil || was.home != defaultTenant || to == nil || !to.HasOwnKeys():
+		case len(was.read)+len(was.write) > 0:
 			all = append(all, join{u.Name, kv.JoinRanges(slices.Concat(was.read, was.write)), to})
+		case u.Revoked:
+			return nil, kv.Because(ErrNotAllowed, "user %q has lost its permissions, so its keys "+
+				"can't be compared with those of the tenant %q. Give it a role for its keys "+
+				"first, or give the clients a new user", u.Name, to.Name)
 		}
 	}
-	return all
+	return all, nil
+}
+
+// noteRevoked marks the users of the default tenant who lose their last permission in a change.
+func (t *Tables) noteRevoked(v *view) {
+	hasAny := func(r *rights) bool { return r != nil && (r.root || len(r.read)+len(r.write) > 0) }
+	for i, u := range t.Users {
+		if u.Tenant == "" && hasAny(v.rights[u.Name]) && !hasAny(rightsOf(t, &u)) {
+			u.Revoked = true
+			t.Users = replaced(t.Users, i, u)
+		}
+	}
 }
 
 // joinMargin is more revisions than a tenant makes until all nodes know of a join.
@@ -36,41 +53,47 @@ const joinMargin = 10_000_000
 
 // prepareJoins checks each join, and raises the tenant's revision above those that the user has
 // seen. Otherwise a watch that resumes at its last revision would hear nothing. The history stays,
-// since the tenant may have other users.
-func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) error {
-	for _, j := range joins(v, after) {
-		c, err := k.checkJoin(ctx, &v.tables, &j)
-		if err != nil {
-			return err
-		}
+// since the tenant may have other users. It returns the view that the change has to replace.
+func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*view, error) {
+	all, err := k.checkJoins(ctx, v, after)
+	if err != nil || len(all) == 0 {
+		return v, err
+	}
+	var users []string
+	for _, c := range all {
+		users = append(users, c.user)
 		if c.seen <= kv.FirstRevision {
 			continue
 		}
 		_, err = c.to.BumpRevision(ctx, c.seen+joinMargin)
 		// A tenant that follows a source can't skip. A user without keys comes from that source.
 		if err != nil && (!errors.Is(err, kv.ErrInvalid) || c.had > 0) {
-			return fmt.Errorf("user %q would go back in revisions: %w", j.user, err)
-		}
-		for _, read := range c.read {
-			switch same, err := read.isUnchanged(ctx); {
-			case err != nil:
-				return err
-			case !same:
-				return j.refusal("would lose what it has written during the comparison")
-			}
+			return v, fmt.Errorf("user %q would go back in revisions: %w", c.user, err)
 		}
 	}
-	return nil
+	return k.hold(ctx, v, users, func(ctx context.Context) error {
+		for _, c := range all {
+			for _, read := range c.read {
+				switch same, err := read.isUnchanged(ctx); {
+				case err != nil:
+					return err
+				case !same:
+					return c.refusal("would lose what it has written during the comparison")
+				}
+			}
+		}
+		return nil
+	})
 }
 
 // checkJoins refuses a change that would change the keys of a user without an event.
-func (k *Keeper) checkJoins(ctx context.Context, v *view, after *Tables) error {
-	for _, j := range joins(v, after) {
-		if _, err := k.checkJoin(ctx, &v.tables, &j); err != nil {
-			return err
-		}
+func (k *Keeper) checkJoins(ctx context.Context, v *view, after *Tables) ([]*comparison, error) {
+	all, err := joins(v, after)
+	compared := make([]*comparison, len(all))
+	for i := 0; i < len(all) && err == nil; i++ {
+		compared[i], err = k.checkJoin(ctx, &v.tables, &all[i])
 	}
-	return nil
+	return compared, err
 }
 
 // checkJoin refuses a tenant that lacks a key of the user. If the user has keys, it also refuses
@@ -115,6 +138,7 @@ func (j *join) refusal(format string, args ...any) error {
 
 // comparison says how a tenant differs from what a user finds until it joins.
 type comparison struct {
+	*join
 	// to is nil if the tenant has no shard yet, and then counts as empty.
 	to kv.Store
 	// seen is the highest revision that the user can have seen.
@@ -155,7 +179,7 @@ func (r *readRange) isUnchanged(ctx context.Context) (bool, error) {
 
 // compare reads the user's keys in the default tenant, and in those with a prefix.
 func (k *Keeper) compare(ctx context.Context, t *Tables, j *join) (c *comparison, err error) {
-	c = &comparison{}
+	c = &comparison{join: j}
 	if j.to.Shard != 0 {
 		if c.to, err = k.host.Tenant(ctx, j.to.Shard); err != nil {
 			return nil, err

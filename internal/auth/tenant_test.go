@@ -40,6 +40,8 @@ type mortalHost struct {
 	own   fakehost.Host
 	// A leaderless first tenant takes no fence, and an upgrading cluster has no catalog.
 	leaderless, upgrading atomic.Bool
+	// replacing gets each record before it is written, unless it is nil.
+	replacing atomic.Pointer[func(data []byte)]
 }
 
 func (m *mortalHost) Fence(_ context.Context, shard kv.ShardID, _ wire.Fence) error {
@@ -90,6 +92,9 @@ func (m *mortalHost) ReplaceRecord(
 ) (uint64, error) {
 	if m.steps.Add(-1) < 0 {
 		return 0, kv.ErrStopped
+	}
+	if f := m.replacing.Load(); f != nil {
+		(*f)(data)
 	}
 	return m.Host.ReplaceRecord(ctx, name, version, data)
 }

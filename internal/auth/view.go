@@ -17,8 +17,9 @@ import (
 type view struct {
 	record  Tables
 	version uint64
-	// data is the record as it is stored.
-	data []byte
+	// data is the record as it is stored, and parsed is when this node has read it.
+	data   []byte
+	parsed time.Time
 	// floor is the newest version that this node has read from the system shard. It is below
 	// version in a view from a peer or from the node's note, which may be from before a recovery.
 	floor uint64
@@ -61,7 +62,7 @@ func (k *Keeper) newView(r kv.Record) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{record: t, version: r.Version, data: r.Data, floor: r.Version}
+	v := &view{record: t, version: r.Version, data: r.Data, parsed: time.Now(), floor: r.Version}
 	return k.join(v, k.shardMap()), nil
 }
 
@@ -72,6 +73,7 @@ func (k *Keeper) join(v *view, m *placement.Map) *view {
 	for i := range v.tables.Users {
 		r := rightsOf(&v.tables, &v.tables.Users[i])
 		r.view, r.paused = v, r.enclosing(v.catalog).Paused
+		r.held = slices.Contains(v.record.Held, v.tables.Users[i].Name)
 		v.rights[v.tables.Users[i].Name] = r
 	}
 	v.demand = sync.OnceValue(func() *tenancy.Demand { return v.newDemand(k.policy.PrefixTenants) })
