@@ -32,6 +32,11 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		if err := k.requireRoot(ctx, "change users and roles"); err != nil {
 			return Tables{}, err
 		}
+		// Tenants that were restored without users can't be read until authentication is enabled.
+		needsUsers := !v.tables.Enabled && len(v.tables.Tenants) > 0
+		if k.policy.ReadOnly && !needsUsers && !originOf(ctx).isNode {
+			return Tables{}, kv.ErrReadOnly
+		}
 		repeated = k.repeatedIn(c) // first, since c may keep the results of its last call
 		after, err := c(v.tables)
 		if err == nil && v.tables.Enabled && !after.Enabled && tenancy.HasJobs(v.shards) {

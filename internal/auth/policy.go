@@ -26,6 +26,8 @@ type Policy struct {
 	IgnoreCommonNames bool
 	// PrefixTenants makes a tenant of each prefix that is all that a user may use.
 	PrefixTenants bool
+	// ReadOnly refuses clients' changes of users, roles and tenants.
+	ReadOnly bool
 	// Temp is the directory for temporary files.
 	Temp string
 	// Registry gets the metrics of package hosting, unless it is nil.

@@ -62,9 +62,11 @@ func (k *Keeper) AdmitStandby(ctx context.Context, what string) error {
 	return k.RequireRoot(ctx, what)
 }
 
-// checkOwnsCatalog refuses a change of tenants in a standby, and in a fenced cluster.
+// checkOwnsCatalog refuses a change of tenants in a standby, a fenced cluster or a read-only one.
 func (k *Keeper) checkOwnsCatalog() error {
 	switch mode, _ := k.host.Mode(); {
+	case k.policy.ReadOnly:
+		return kv.ErrReadOnly
 	case mode.Replays():
 		return kv.Invalid("the cluster follows another one, and has only the tenants of that; " +
 			"change them there, or after the promotion")

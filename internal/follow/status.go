@@ -221,6 +221,7 @@ func (s *Store) CompleteStatus(st *kv.Status) {
 	mode, epoch := s.Mode()
 	st.Follow, st.Standbys = s.status(s.known.Load()), s.standbys.list(s.cfg.Runtime.Now())
 	st.Revision = max(st.Revision, s.forwarded.last.Get()) // a client has seen that here
+	st.ReadOnly = s.cfg.ReadOnly
 	cluster := cmp.Or(s.cfg.Cluster, s)
 	known := cluster.known.Load()
 	isUnread := s.tenant == nil && known == nil && epoch > 0

@@ -118,13 +118,10 @@ func (s *Store) rangeLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 	return resp, err
 }
 
-var errReadOnly = kv.Invalid("this node was restored with --read-only; to take writes, restore " +
-	"the backup without that flag")
-
 // Txn implements kv.Store.
 func (s *Store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	if s.cfg.ReadOnly && !mvcc.ReadOnly(&req) {
-		return kv.TxnResponse{}, errReadOnly
+		return kv.TxnResponse{}, kv.ErrReadOnly
 	}
 	return route(ctx, s, func(r *record) (kv.TxnResponse, error) {
 		if r.Mode == wire.ModeFenced {
@@ -180,7 +177,7 @@ func comparesTombstone(op kv.Op) bool {
 // Compact implements kv.Store. A follower first replays what the source is to forget.
 func (s *Store) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
 	if s.cfg.ReadOnly {
-		return 0, errReadOnly
+		return 0, kv.ErrReadOnly
 	}
 	return route(ctx, s, func(*record) (kv.Revision, error) {
 		return s.Node.Compact(ctx, rev)
@@ -218,7 +215,7 @@ func (s *Store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Le
 // LeaseRevoke implements kv.Store.
 func (s *Store) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error) {
 	if s.cfg.ReadOnly {
-		return 0, errReadOnly
+		return 0, kv.ErrReadOnly
 	}
 	return route(ctx, s, func(*record) (kv.Revision, error) {
 		return s.Node.LeaseRevoke(ctx, id)

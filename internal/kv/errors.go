@@ -86,3 +86,7 @@ func (r *reason) Unwrap() error { return r.sentinel }
 // Invalid returns an ErrInvalid with a message that should name the field and the bound.
 // It omits the sentinel's text, which the context makes obvious.
 func Invalid(format string, args ...any) error { return Because(ErrInvalid, format, args...) }
+
+// ErrReadOnly refuses a change on a node that was restored to be read. It is an ErrInvalid.
+var ErrReadOnly = Invalid("this node was restored with --read-only; to take writes, restore the " +
+	"backup without that flag")

@@ -108,6 +108,8 @@ type Status struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Stopping is true if the node will stop as soon as no shard needs it for a quorum.
 	Stopping bool `json:"stopping,omitempty"`
+	// ReadOnly is true if the node was restored only to be read.
+	ReadOnly bool `json:"read_only,omitempty"`
 	// Joining is true while the node lacks a complete replica of a shard assigned to it.
 	// Other nodes must not be stopped meanwhile.
 	Joining bool          `json:"joining,omitempty"`

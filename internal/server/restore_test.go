@@ -150,3 +150,23 @@ func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 		t.Errorf("a revocation ends with %v, and a recovery with %v", err, refusal)
 	}
 }
+
+func TestReadOnlyRestoreKeepsUsersAndTenants(t *testing.T) {
+	t.Parallel()
+	a := newTenantHost(t, "a")
+	a.create("shop", kvjson.TenantChange{}).put("kept")
+	a.restore(a.root.backUp(), repair.Backup{ReadOnly: true}).start()
+	for _, err := range []error{
+		a.root.DeleteTenant(t.Context(), "shop"), a.root.DeleteUser(t.Context(), "shop"),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "--read-only") {
+			t.Errorf("a deletion ends with %v", err)
+		}
+	}
+	if got := a.as("shop", "").list(0); got.Count != 1 {
+		t.Errorf("the tenant has %v", got)
+	}
+	if !must(a.root.Status(t.Context())).ReadOnly {
+		t.Error("the status does not say that the node is read-only")
+	}
+}

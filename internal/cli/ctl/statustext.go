@@ -134,6 +134,9 @@ func (t *topology) printNodes(out io.Writer) error {
 		if n.Learner {
 			state += ", learner"
 		}
+		if n.ReadOnly {
+			state += ", read-only"
+		}
 		if n.AvoidsLeading {
 			state += ", avoids leading"
 		}

@@ -118,6 +118,8 @@ type Setup struct {
 	Zone string `json:"zone,omitempty"`
 	// AvoidsLeading is its setting avoid-leading.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
+	// ReadOnly is true if it was restored only to be read.
+	ReadOnly bool `json:"read_only,omitempty"`
 }
 
 // Membership is the state of a node's membership, whether it runs or not.
@@ -348,6 +350,7 @@ func (n Node) answered(v *Answer) Node {
 	n.Client = cmp.Or(n.Client, v.Endpoint)
 	n.Version, n.Zone, n.Revision = v.Status.Version, v.Status.Zone, v.Status.Revision
 	n.AvoidsLeading, n.Certificates = v.Status.AvoidsLeading, v.Status.Certificates
+	n.ReadOnly = v.Status.ReadOnly
 	n.State, n.Reason, n.Storage = StateReady, "", &v.Status.Storage
 	n.Loss = kv.Loss{}
 	if !v.Status.Ready {

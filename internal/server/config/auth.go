@@ -20,6 +20,7 @@ func (r *resolver) authPolicy() auth.Policy {
 	return auth.Policy{
 		TokenTTL: r.TokenTTL, BcryptCost: r.BcryptCost, JWT: jwt, PrefixTenants: r.PrefixTenants,
 		IgnoreCommonNames: !r.ClientCertSignIn, AuditChanges: r.AuditCalls == "changes",
+		ReadOnly: r.ReadOnly,
 	}
 }
 

@@ -194,6 +194,9 @@ func drill(t *testing.T, doc *section) {
 	if out := spare.run("miruvor get a0"); !strings.Contains(out, "n1") {
 		t.Errorf("the drill has %q", out)
 	}
+	if out := spare.run("miruvor status"); !strings.Contains(out, "read-only") {
+		t.Errorf("the status in the drill: %s", out)
+	}
 	out, err := spare.shell("miruvor del a0")
 	if err == nil || !strings.Contains(out, "read-only") {
 		t.Errorf("a delete in the drill: %s", out)
