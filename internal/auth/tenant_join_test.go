@@ -200,8 +200,12 @@ func TestHoldEndsIfTheJoinDies(t *testing.T) {
 		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
 		h.mortal.steps.Store(1)
 		h.is(join(), kv.ErrStopped)
-		h.is(h.put("ann", "a/1"), kv.ErrNotReady)
-		time.Sleep(20 * time.Second)
+		began := time.Now()
+		err := h.put("ann", "a/1")
+		h.is(err, kv.ErrNotReady)
+		for errors.Is(err, kv.ErrNotReady) && time.Since(began) < 20*time.Second {
+			err = h.put("ann", "a/1") // each try waits for some seconds
+		}
 		h.is(h.put("ann", "a/1"), nil)
 	})
 }
