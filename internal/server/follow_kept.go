@@ -66,6 +66,9 @@ const keptPart = "before-start-over*.part"
 
 // newKeptFiles removes what a crash has left unfinished.
 func newKeptFiles(dir, node string) *keptFiles {
+	if whole, err := filepath.Abs(dir); err == nil && dir != "" {
+		dir = whole // whoever is told a path does not know the node's working directory
+	}
 	entries, _ := os.ReadDir(dir) // a failure shows when a file is saved
 	for _, e := range entries {
 		if unfinished, _ := filepath.Match(keptPart, e.Name()); unfinished {
