@@ -99,8 +99,6 @@ class Listener : public EventListener {
     bool compaction = reason == BackgroundErrorReason::kCompaction;
     rocksFailed(owner_, r.code, compaction, r.text);
     free(r.text);
-    // RocksDB tries again after a second. If it kept the error, it would never compact again.
-    if (compaction && s->IsNoSpace()) *s = Status::OK();
   }
   void OnStallConditionsChanged(const WriteStallInfo& info) override {
     rocksStalls(owner_, info.condition.cur == WriteStallCondition::kStopped);

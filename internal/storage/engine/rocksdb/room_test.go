@@ -47,7 +47,14 @@ func TestCompactionGivesUpItsSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for end := time.After(time.Minute); e.Metrics()["l0_tables"] > 0; {
+	for end := time.After(time.Minute); ; {
+		tables, err := e.liveTables()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(tables) < l0Compact {
+			break
+		}
 		select {
 		case <-end:
 			t.Fatal("the compaction is not repeated")
@@ -56,6 +63,10 @@ func TestCompactionGivesUpItsSpace(t *testing.T) {
 	}
 	if full.Hits() == 0 {
 		t.Error("the compaction has used the files that wait for space")
+	}
+	fill(t, e, 10)
+	if err := errors.Join(e.Flush(), e.ReclaimAll()); err != nil {
+		t.Errorf("with room again: %v", err)
 	}
 }
 
