@@ -53,6 +53,28 @@ func IsSnapshot(member string) bool {
 
 const sectorBytes = 512
 
+// CheckWhole refuses a path member/snap/db if the log beside it has committed entries that the
+// database lacks, as after etcd was killed. It accepts any other path.
+func CheckWhole(path string) error {
+	member := filepath.Join(path, "..", "..")
+	logDir := filepath.Join(member, "wal")
+	if filepath.Clean(path) != DatabaseIn(member) || IsSnapshot(member) || !HasLog(logDir) {
+		return nil
+	}
+	const asItIs = "A copy of the file in another folder is taken as it is"
+	d, err := Open(member, logDir)
+	if err != nil {
+		return fmt.Errorf("%w. %s", err, asItIs)
+	}
+	// A single member commits all that it logs, and may be killed before it notes that.
+	if d.db.file.Name() != DatabaseIn(member) || d.Committed() > d.db.index ||
+		len(d.State.Members) == 1 && d.Unapplied() > 0 {
+		err = kv.Invalid("%s lacks the last writes, which only the log in %s has. Start etcd and "+
+			"stop it cleanly, or run miruvor etcd on its directory. %s", path, logDir, asItIs)
+	}
+	return errors.Join(err, d.Close())
+}
+
 // Open reads the directory member, and the log in logDir unless that is "". As in etcd, the entries
 // since the last snapshot stay in memory.
 func Open(member, logDir string) (*Dir, error) {

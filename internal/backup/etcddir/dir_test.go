@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miruvor/miruvor/internal/backup/bolt"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const v2Store = `{"Root": {"Children": {"0": {"Children": {"members": {"Children": {"a": {
@@ -104,5 +105,18 @@ func TestTail(t *testing.T) {
 		if must(t, d.Close()); fmt.Sprint(got) != want {
 			t.Errorf("term %d: the entries are %v, want %s", term, got, want)
 		}
+	}
+}
+
+func TestCheckWhole(t *testing.T) {
+	for applied, want := range map[uint64]bool{4: false, 5: true} {
+		member := writeLog(t, 5, 2)
+		writeDatabase(t, DatabaseIn(member), applied)
+		err := CheckWhole(DatabaseIn(member))
+		if (err == nil) != want || err != nil && !errors.Is(err, kv.ErrInvalid) {
+			t.Errorf("%d of 5 entries are applied: got %v", applied, err)
+		}
+		copied := filepath.Join(member, "snap", "copy")
+		must(t, os.Rename(DatabaseIn(member), copied), CheckWhole(copied))
 	}
 }

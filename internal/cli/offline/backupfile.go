@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -122,6 +123,9 @@ func openStored(cmd *cobra.Command, path string) (*term.Input, error) {
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return term.OpenArchived(cmd.Context(), path+"/")
+	}
+	if err := etcddir.CheckWhole(path); err != nil {
+		return nil, err
 	}
 	return term.OpenInput(cmd, path)
 }
