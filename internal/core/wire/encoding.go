@@ -21,7 +21,7 @@ var ErrMalformed = errors.New("malformed message")
 // A list of numbers is a bytes field with the numbers as varints. A field is left out
 // when its value is zero, nil or an empty list. An empty byte slice that is not nil is
 // written: nil and empty mean different things (a range's end, say).
-// docs/internals/wire-format.md lists all numbers; a number is never reused.
+// testdata/fields.txt lists all numbers; a number is never reused.
 const (
 	kindUint   = 0
 	kindBytes  = 1

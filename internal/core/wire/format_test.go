@@ -15,51 +15,28 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-const formatDoc = "../../../docs/internals/wire-format.md"
+var fieldConstant = regexp.MustCompile(`(?m)^\s+(\w+)\s+= (\d+)<<2 \| kind(\w+)`)
 
-var (
-	fieldInCode = regexp.MustCompile(`(?m)^\s+(\w+)\s+= (\d+)<<2 \| kind(\w+)`)
-	fieldInDoc  = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\d+) \\| (\\w+) \\|")
-)
-
-// The tables of docs/internals/wire-format.md list the fields in the code, with their numbers and
-// kinds.
-func TestFormatIsDocumented(t *testing.T) {
+// A released field keeps its number and its kind. After adding one, run this test with -rewrite.
+func TestFields(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	code := []string{}
-	for _, file := range files {
-		if !strings.HasSuffix(file, "_test.go") {
-			code = append(code, fieldsIn(t, file, fieldInCode)...)
-		}
-	}
-	doc := fieldsIn(t, formatDoc, fieldInDoc)
-	for _, field := range code {
-		if !slices.Contains(doc, field) {
-			t.Errorf("%s is not in %s", field, formatDoc)
-		}
-	}
-	for _, field := range doc {
-		if !slices.Contains(code, field) {
-			t.Errorf("%s is not in the code", field)
-		}
-	}
-}
-
-// fieldsIn lists the fields of a file as "name number kind".
-func fieldsIn(t *testing.T, file string, pattern *regexp.Regexp) []string {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var fields []string
-	for _, m := range pattern.FindAllStringSubmatch(string(text), -1) {
-		fields = append(fields, m[1]+" "+m[2]+" "+strings.ToLower(m[3]))
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range fieldConstant.FindAllStringSubmatch(string(text), -1) {
+			fields = append(fields, fmt.Sprintln(m[1], m[2], strings.ToLower(m[3])))
+		}
 	}
-	return fields
+	slices.Sort(fields)
+	datadriven.RunTest(t, "testdata/fields.txt", func(*testing.T, *datadriven.TestData) string {
+		return strings.Join(fields, "")
+	})
 }
 
 // samples are messages whose encodings are in testdata/bytes.txt, to detect a change of
