@@ -1,7 +1,6 @@
 package auth_test
 
 import (
-	"cmp"
 	"context"
 	"testing"
 
@@ -12,7 +11,8 @@ import (
 func TestRestoreWithoutFenceNeedsForce(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
 		old, err := h.here.CreateTenant(h.by("root"), auth.NewTenant{Name: "t"})
-		h.is(cmp.Or(err, h.put("t", "a")), nil)
+		h.is(err, nil)
+		h.is(h.put("t", "a"), nil)
 		h.mortal.leaderless.Store(true)
 		empty := auth.NewTenant{Name: "t"}
 		h.is(h.here.RestoreTenant(h.by("root"), empty, old.Shard), kv.ErrNoLeader)

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bufio"
-	"cmp"
 	"crypto/sha256"
 	"io"
 	"os"
@@ -40,7 +39,10 @@ func (t *track) append(fill func(*writer) error) error {
 	out := &writer{w: buffer, sum: sha256.New(), in: &counts{}}
 	err := fill(out)
 	if err == nil {
-		err = cmp.Or(out.flush(), buffer.Flush())
+		err = out.flush()
+	}
+	if err == nil {
+		err = buffer.Flush()
 	}
 	if err != nil {
 		t.extents = t.extents[:before]

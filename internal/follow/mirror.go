@@ -140,7 +140,10 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 		}
 	}
 	// Rights are revoked even if a tenant fails. Its users have none until it is here.
-	return cmp.Or(l.changeTenants(ctx, d, history), s.openTenants(ctx), own.store(ctx, &users))
+	notChanged := l.changeTenants(ctx, d, history)
+	notOpened := s.openTenants(ctx)
+	notStored := own.store(ctx, &users)
+	return cmp.Or(notChanged, notOpened, notStored)
 }
 
 // hasMirrored reports whether a tenant has come from the source since the last copy. The others

@@ -149,7 +149,13 @@ func (s *session) replayLarge(ctx context.Context, rev kv.Revision, writes []mvc
 		}
 		return nil
 	}
-	err := cmp.Or(b.add(rev, writes, cut), cut(), s.flush(ctx))
+	err := b.add(rev, writes, cut)
+	if err == nil {
+		err = cut()
+	}
+	if err == nil {
+		err = s.flush(ctx)
+	}
 	if err == nil {
 		err = s.grantUsed(ctx, leases)
 	}

@@ -156,7 +156,8 @@ func (c *cluster) disarm() {
 	c.eventually("the end of the fence", func(p *process) error {
 		alarms, err := p.front().Alarms(c.w.ctx)
 		for _, a := range alarms {
-			err = cmp.Or(err, errOf(p.front().ClearAlarm(c.w.ctx, a)))
+			failed := errOf(p.front().ClearAlarm(c.w.ctx, a))
+			err = cmp.Or(err, failed)
 		}
 		return err
 	})

@@ -120,7 +120,10 @@ func (a *tenantAPI) getTenant(w http.ResponseWriter, r *http.Request) error {
 func (a *tenantAPI) patchTenant(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.TenantChange
 	name, err := nameOf(r, tenantRoute)
-	if err = cmp.Or(err, readLongJSON(w, r, &j, tenantBytesMax)); err != nil {
+	if err == nil {
+		err = readLongJSON(w, r, &j, tenantBytesMax)
+	}
+	if err != nil {
 		return err
 	}
 	update := auth.TenantUpdate{QuotaBytes: j.QuotaBytes, Share: j.Share, Users: j.Users}

@@ -24,8 +24,12 @@ func (s *Scheduler) writeHistory(
 	}
 	return retryChanges(ctx, func() error {
 		files, err := s.listAll(ctx, made.Owner)
+		if err != nil { // an incomplete list may name the wrong predecessors
+			return err
+		}
 		for _, last := range predecessors(files, made) {
-			err = cmp.Or(err, s.writeChanges(ctx, last, sum, size))
+			failed := s.writeChanges(ctx, last, sum, size) // one history is of use alone
+			err = cmp.Or(err, failed)
 		}
 		return err
 	})

@@ -106,10 +106,12 @@ func (f *contextFlag) apply(cmd *cobra.Command) (getenv func(string) string, _ e
 		}
 		for _, flag := range line {
 			if flag[1] != "" && !isGiven(flag[0]) {
-				err = cmp.Or(err, cmd.Flags().Set(flag[0], flag[1]))
+				if err := cmd.Flags().Set(flag[0], flag[1]); err != nil {
+					return getenv, err
+				}
 				f.applied = append(f.applied, flag[0])
 			}
 		}
 	}
-	return getenv, err
+	return getenv, nil
 }

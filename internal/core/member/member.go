@@ -213,7 +213,10 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 		m.replaced[from] = true
 	}
 	if g.Reply {
-		return nil, errors.Join(m.meet(g), m.receiveReply(from, g.Known))
+		if err := m.meet(g); err != nil {
+			return nil, err
+		}
+		return nil, m.receiveReply(from, g.Known)
 	}
 	before := m.recorded[from]
 	if before == 0 && g.Role == wire.RoleUndecided && m.lost.Has(from, 0) {
@@ -289,7 +292,10 @@ func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 		// peers give that to its replicas.
 	case !other:
 		m.confirmed[from] = known
-		return errors.Join(m.endReturn(), m.decide())
+		if err := m.endReturn(); err != nil {
+			return err
+		}
+		return m.decide()
 	case m.id.Role == wire.RoleUndecided:
 		m.cfg.Logger.Warn("this node had another data directory before; "+
 			"it rejoins as a replacement", "peer", from, "known", known, event.Repair)
@@ -297,7 +303,10 @@ func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 	case m.id.Role == wire.RoleFounder && m.id.Returns:
 		m.confirmed[from] = known
 		m.id.Others = append(m.id.Others, known)
-		return errors.Join(WriteIdentity(m.cfg.Engine, m.id), m.endReturn())
+		if err := WriteIdentity(m.cfg.Engine, m.id); err != nil {
+			return err
+		}
+		return m.endReturn()
 	case m.id.Role == wire.RoleFounder:
 		return fmt.Errorf("%w: %v knows incarnation %v, this directory is %v",
 			ErrReplaced, from, known, m.id.Incarnation)

@@ -49,7 +49,10 @@ func (s *sweepStep) run(r engine.Reader, w *sweepWindow) (err error) {
 		if !s.part.Keys.Contains(entries[0].key) {
 			continue // another shard has the key now, and its entries
 		}
-		if err := cmp.Or(s.sweepKey(entries), s.forget(entries)); err != nil {
+		if err := s.sweepKey(entries); err != nil {
+			return err
+		}
+		if err := s.forget(entries); err != nil {
 			return err
 		}
 	}

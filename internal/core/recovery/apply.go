@@ -79,10 +79,13 @@ func (p *Plan) keepOnly(own []Shard, e engine.Engine, log *raftlog.Log, dir repl
 	}
 	stored, err := placement.DescribedShards(e)
 	for _, shard := range stored {
-		if keep[shard] {
-			err = errors.Join(err, replica.RepairLog(e, log, shard))
-		} else {
-			err = errors.Join(err, replica.Delete(e, shard))
+		switch {
+		case err != nil:
+			return err
+		case keep[shard]:
+			err = replica.RepairLog(e, log, shard)
+		default:
+			err = replica.Delete(e, shard)
 		}
 	}
 	if err != nil {

@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -27,7 +26,10 @@ func RootResetIn(dir string) RootReset {
 func (r RootReset) Begin(hash []byte) error {
 	const mode = 0o644 // the node may run as another user
 	begun := r.path + unfinished
-	if err := cmp.Or(os.WriteFile(begun, hash, mode), os.Chmod(begun, mode)); err != nil {
+	if err := os.WriteFile(begun, hash, mode); err != nil {
+		return err
+	}
+	if err := os.Chmod(begun, mode); err != nil {
 		return err
 	}
 	return os.Rename(begun, r.path)

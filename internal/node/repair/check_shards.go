@@ -119,7 +119,10 @@ func (s *checkedShard) take(kind keyspace.Kind, suffix, value []byte) (err error
 	case keyspace.KindLease:
 		return s.takeLease(kind, suffix, value)
 	case keyspace.KindGranted:
-		return cmp.Or(systemOnly(s.id.IsTenant()), s.takeLease(kind, suffix, value))
+		if err := systemOnly(s.id.IsTenant()); err != nil {
+			return err
+		}
+		return s.takeLease(kind, suffix, value)
 	case keyspace.KindPrepare, keyspace.KindOutcome, keyspace.KindClearing:
 		return checkTxnSuffix(suffix)
 	default:

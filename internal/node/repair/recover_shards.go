@@ -301,7 +301,10 @@ const changesUnseen = 1 << 19
 // refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	suspended, err := recovery.IsSuspended(e)
-	if err := errors.Join(err, o.repairLogs(e, log)); err != nil {
+	if err == nil {
+		err = o.repairLogs(e, log)
+	}
+	if err != nil {
 		return err
 	}
 	b := e.NewBatch()

@@ -82,7 +82,10 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = cmp.Or(r.chooseIdentity(sum), r.placeTenants())
+	if err := r.chooseIdentity(sum); err != nil {
+		return nil, err
+	}
+	err = r.placeTenants()
 	r.result.Compacted = r.result.First
 	return r, err
 }

@@ -2,7 +2,6 @@ package takeover
 
 import (
 	"crypto/rand"
-	"errors"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -70,7 +69,12 @@ func (r *rounds) examine() {
 }
 
 // stageAnew deletes what is staged.
-func (d directory) stageAnew() error { return errors.Join(d.settle(), os.Mkdir(d.staged(), 0o700)) }
+func (d directory) stageAnew() error {
+	if err := d.settle(); err != nil {
+		return err
+	}
+	return os.Mkdir(d.staged(), 0o700)
+}
 
 // stageSnapshot replaces what is staged by a snapshot.
 func (d directory) stageSnapshot(write func(*os.File) error) error {

@@ -41,7 +41,10 @@ func (s *start) rejoinIfWiped(ctx context.Context) error {
 		if err := os.MkdirAll(s.dir.staged(datadir.EtcdDir), 0o700); err != nil {
 			return err
 		}
-		return errors.Join(s.dir.remove(datadir.EtcdDir, deletedFile), s.dir.settle())
+		if err := s.dir.remove(datadir.EtcdDir, deletedFile); err != nil {
+			return err
+		}
+		return s.dir.settle()
 	})
 }
 
@@ -121,7 +124,10 @@ func (s *start) repeatIfOutvoted(ctx context.Context) error {
 	}
 	member := s.dir.join(datadir.EtcdDir)
 	rec.Own = lifecycle.EtcdPosition{} // so that checkReplaces accepts the files
-	err = errors.Join(s.dir.writeRecord(datadir.TakeoverDir, &rec), os.RemoveAll(member))
+	err = s.dir.writeRecord(datadir.TakeoverDir, &rec)
+	if err == nil {
+		err = os.RemoveAll(member)
+	}
 	if err == nil {
 		err = s.dir.rename(s.dir.join(datadir.TakeoverDir, datadir.EtcdDir), member)
 	}

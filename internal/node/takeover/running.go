@@ -89,9 +89,15 @@ func (r *running) Finish(ctx context.Context, n *node.Node) error {
 }
 
 func (r *running) markDirectory() error {
-	err := errors.Join(r.dir.fence(), r.dir.remakeEtcdDir(), r.dir.satisfySidecars())
-	if r.forced {
-		err = errors.Join(err, r.dir.mark(datadir.ForcedFile, ""))
+	err := r.dir.fence()
+	if err == nil {
+		err = r.dir.remakeEtcdDir()
+	}
+	if err == nil {
+		err = r.dir.satisfySidecars()
+	}
+	if err == nil && r.forced {
+		err = r.dir.mark(datadir.ForcedFile, "")
 	}
 	return err
 }

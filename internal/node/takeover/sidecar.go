@@ -22,7 +22,10 @@ func (d directory) remakeEtcdDir() error {
 	if err := os.MkdirAll(member.path, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(member.mark(deletedFile, ""), d.makeEtcdDir(), syncPath(d.path))
+	if err := member.mark(deletedFile, ""); err != nil {
+		return err
+	}
+	return errors.Join(d.makeEtcdDir(), syncPath(d.path))
 }
 
 // wasEtcdDirDeleted stays true over restarts, which may come before the member is added again.

@@ -65,6 +65,7 @@ var rules = []func(*file) []Problem{
 	testsDoNotSleep,
 	randomnessIsModern,
 	noMachinePaths,
+	orHasNoEffects,
 }
 
 func (f *file) dir() string  { return path.Dir(f.path) }

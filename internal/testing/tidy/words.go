@@ -14,6 +14,9 @@ var (
 	leftover = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
 	// machinePath matches paths of the machine that somebody works on.
 	machinePath = regexp.MustCompile(`(^|[^\w.])/(work|root|home)/`)
+	// effect matches the names of functions that change something, by their first word.
+	effect = regexp.MustCompile(`^(?i:write|flush|sync|commit|put|set|store|send|open|take|` +
+		`place|change|chmod|rename|remove|delete|clear|forget)([A-Z]|$)`)
 )
 
 // nothingIsLeftForLater: what is not done is an issue, not a comment.
@@ -53,6 +56,39 @@ func testsDoNotSleep(f *file) []Problem {
 		return true
 	})
 	return found
+}
+
+// orHasNoEffects: Go evaluates all arguments of cmp.Or, so a later one runs even after an earlier
+// one has failed. It must not change anything.
+func orHasNoEffects(f *file) []Problem {
+	var found []Problem
+	ast.Inspect(f.ast, func(n ast.Node) bool {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || qualified(call.Fun, f.nameOf("cmp")) != "Or" {
+			return true
+		}
+		for i, arg := range call.Args {
+			if name := calledName(arg); i > 0 && effect.MatchString(name) {
+				found = append(found, f.problem("or", arg.Pos(), name,
+					"cmp.Or calls %s even after an error: use an if", name))
+			}
+		}
+		return true
+	})
+	return found
+}
+
+// calledName returns the name of the function or method that expr calls, or "".
+func calledName(expr ast.Expr) string {
+	if call, ok := expr.(*ast.CallExpr); ok {
+		switch fun := call.Fun.(type) {
+		case *ast.Ident:
+			return fun.Name
+		case *ast.SelectorExpr:
+			return fun.Sel.Name
+		}
+	}
+	return ""
 }
 
 // randomnessIsModern: math/rand of the first version hides a global source.
