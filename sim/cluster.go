@@ -67,9 +67,11 @@ type clientState struct {
 	// its late start.
 	lastDeadline Time
 	// repairs are the running repairs of leases. repaired tells that one has ended since the last
-	// recovery, or that none is needed.
+	// recovery.
 	repairs  map[kv.NodeID]*leaseRepair
 	repaired bool
+	// refusals counts the nodes that have stopped after a revert.
+	refusals int
 	// driven is the cluster as a test drives it, nil in a random run.
 	driven *Cluster
 }
@@ -107,14 +109,18 @@ func (c *cluster) failf(format string, args ...any) {
 // Run simulates one cluster, from its first start to its last check. Raft
 // draws its election timeouts from crypto/rand, which the caller seeds.
 func Run(cfg Config) *Report {
-	if cfg.Recover {
+	if cfg.Revert {
+		cfg = cfg.forRevert()
+	} else if cfg.Recover {
 		cfg.Distance = Distance{}
 		cfg = cfg.forRecovery()
 	}
 	c := newCluster(cfg)
 	r := &Report{Config: cfg, Trace: c.trace}
 	run := c.run
-	if cfg.Recover {
+	if cfg.Revert {
+		run = (&revertRun{recoveryRun: recoveryRun{cluster: c, report: r}}).run
+	} else if cfg.Recover {
 		run = (&recoveryRun{cluster: c, report: r}).run
 	}
 	// Nothing can interrupt an event, so the process ends.
@@ -122,6 +128,9 @@ func Run(cfg Config) *Report {
 		panic(fmt.Sprintf("seed %d: %v", cfg.Seed, err))
 	})()
 	r.Err = c.guard(run)
+	for id := range c.repairs {
+		c.endRepair(id)
+	}
 	c.probe.lookBack()
 	r.Ended, r.Statuses = c.now, c.root.saved.statuses
 	r.Splits = len(c.shards.Shards) + len(c.shards.System.Merged) - cfg.Shape.Shards
@@ -137,7 +146,7 @@ func newCluster(cfg Config) *cluster {
 	trace := newTrace(cfg.Trace, cfg.Brief)
 	c := &cluster{
 		scheduler: newWorld(cfg.Seed+cfg.Salt<<32, trace), cfg: cfg, nodes: map[kv.NodeID]*node{},
-		clientState: clientState{waiting: map[uint64]*Op{}},
+		clientState: clientState{waiting: map[uint64]*Op{}, repairs: map[kv.NodeID]*leaseRepair{}},
 		termState: termState{
 			terms: map[termOf]kv.NodeID{}, learners: map[learnerOf]uint64{},
 			groups: map[kv.ShardID]placement.Descriptor{},

@@ -31,6 +31,8 @@ type Config struct {
 	Memory bool
 	// Recover ends the load with the loss of some nodes for good, and a recovery (recover.go).
 	Recover bool
+	// Revert ends the load with a revert of all machines to snapshots (revert.go).
+	Revert bool
 	// UpgradeFrom is N if release 0.N.0 founds the cluster (upgrade.go), else 0.
 	UpgradeFrom int
 	Edits

@@ -18,6 +18,7 @@
 //	mapChanges        new and leaving nodes; moves, splits and merges of shards
 //	StepFault         a fault at one step of a transaction over several shards
 //	recovery          loses nodes for good, and recovers as an operator does (Config.Recover)
+//	revert            reverts all machines to snapshots of different moments (Config.Revert)
 //	release           what a node tells and understands until it is upgraded (Config.UpgradeFrom)
 //	tenant            a key space with its own clients and History; some come and go
 //	comparisonTruth   which replicas may differ when they are compared; changes a value silently

@@ -18,6 +18,9 @@ type Recovery struct {
 	Plan *recovery.Plan
 }
 
+// ForgetLeaders lets the terms so far have other leaders, as after a revert of the nodes.
+func (d *Cluster) ForgetLeaders() { d.c.forgetTerms() }
+
 // IsLost reports whether a recovery has gone on without the node. It never starts again.
 func (n *Node) IsLost() bool { return n.n.gone }
 

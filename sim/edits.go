@@ -33,7 +33,8 @@ func (cfg *Config) fields() map[string]any {
 		"mixed": &cfg.Mixed,
 
 		"drift": &cfg.Drift, "memory": &cfg.Memory, "salt": &cfg.Salt, "without": &cfg.Without,
-		"recover": &cfg.Recover, "tenants": &cfg.Tenants.Most, "tenantchange": &cfg.Tenants.Change,
+		"recover": &cfg.Recover, "revert": &cfg.Revert,
+		"tenants": &cfg.Tenants.Most, "tenantchange": &cfg.Tenants.Change,
 	}
 	maps.Copy(fields, cfg.faultFields())
 	return fields

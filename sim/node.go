@@ -231,13 +231,15 @@ func (n *node) work(restarted bool) {
 	}
 	n.state = up
 	shape, claims := n.c.cfg.Shape, &worker.Claims{}
+	// No other log of the node has had this name, also after a recovery has removed the notes.
+	witness := worker.NewWitness(n.log, n.id, shape.Workers, uint32(n.directory)+uint32(n.boot))
 	n.threads, n.shards = nil, placement.NewSource(cmp.Or(n.kept, n.storedMap()))
 	for i := range shape.Workers {
 		w, err := worker.Open(worker.Config{
 			Slot: worker.Slot{Index: i, Count: shape.Workers}, Node: n.id,
 			Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Log: n.log,
 			Map: n.shards.Map(), Timing: n.c.timing(n.timers), Bounds: n.c.bounds(),
-			Restarted: restarted, Claims: claims, Comparing: n.c.comparing(),
+			Restarted: restarted, Claims: claims, Witness: witness, Comparing: n.c.comparing(),
 			ReadMode: n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
 			OracleWindow: n.c.cfg.Sizes.oracleWindow(), UsersUnknownAt: n.c.usersUnknownAt,
 			Thresholds: worker.Thresholds{
@@ -261,7 +263,7 @@ func (n *node) work(restarted bool) {
 	n.subscribe()
 	n.c.mapChanges.moved(n.shards.Map()) // it may have crashed before anybody learned it
 	n.tellPeers()
-	n.beginRepair()
+	n.beginRepair(restarted)
 }
 
 // bounds are small, so that little load reaches them.

@@ -19,8 +19,6 @@ type probe struct {
 	streams []*stream
 	// reigns has the time of each shard's last change of leader.
 	reigns map[kv.ShardID]Time
-	// locksHandedOver is when a leader that held locks last transferred its leadership.
-	locksHandedOver Time
 	ledger
 }
 
@@ -66,7 +64,6 @@ func (p *probe) sentRaft(from *node, to kv.NodeID, m *wire.Raft) {
 	}
 	p.reigns[m.Shard] = p.c.now // the next leader is about to start
 	if p.locksOf(from, m.Shard) > 0 {
-		p.locksHandedOver = p.c.now
 		p.reached(TransferDuringPrepare)
 	}
 	if p.c.network.cut[link{from.id, to}] || !p.c.nodes[to].serves() {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -21,14 +20,10 @@ type txnSight struct {
 	// transaction was aborted.
 	decided, told, over bool
 	decider             kv.NodeID
-	// decidedAt is the time of the first such answer, commitAskedAt that of the last request.
-	decidedAt, commitAskedAt Time
+	// decidedAt is the time of the first such answer.
+	decidedAt Time
 	// batch tells that it has writes at several revisions.
 	batch bool
-	// released has the shards at which its abort has arrived. overtakenAt is when a prepare last
-	// arrived at one of them.
-	released    []kv.ShardID
-	overtakenAt Time
 }
 
 func (p *probe) txn(id wire.TxnID) *txnSight {
@@ -53,8 +48,7 @@ func (p *probe) asked(from *node, to kv.NodeID, r *wire.Request) {
 		}
 	case r.Decide != nil:
 		p.deciding[q] = r.Decide.Txn
-		t := p.txn(r.Decide.Txn)
-		t.batch, t.commitAskedAt = mvcc.IsBatch(r.Decide.Effect), p.c.now
+		p.txn(r.Decide.Txn).batch = mvcc.IsBatch(r.Decide.Effect)
 	case r.Prepare != nil && len(r.Prepare.Locks) > 0:
 		t := p.txn(r.Prepare.Txn)
 		t.primary, t.asked = r.Prepare.Primary, p.c.now
@@ -72,25 +66,12 @@ func (t *txnSight) decide(by kv.NodeID, now Time) {
 	t.decided, t.decider = true, by
 }
 
-// lastOrphan returns when locks were last left without a coordinator, although no node failed: by a
-// request for a commit that has not happened, or by a prepare that its abort has overtaken.
-func (p *probe) lastOrphan() (last Time) {
-	for _, t := range p.txns {
-		if !t.decided {
-			last = max(last, t.commitAskedAt, t.overtakenAt)
-		}
-	}
-	return last
-}
-
 // tookRequest looks at a request that arrived.
 func (p *probe) tookRequest(n *node, _ kv.NodeID, r *wire.Request) {
 	switch {
 	case r.Prepare != nil && len(r.Prepare.Locks) > 0:
 		if t := p.txns[r.Prepare.Txn]; t != nil && t.over {
 			p.reached(LatePrepare)
-		} else if t != nil && slices.Contains(t.released, r.Shard) {
-			t.overtakenAt = p.c.now
 		}
 		if p.hasLearner(n, r.Shard) {
 			p.reached(LearnerDuringPrepare)
@@ -101,10 +82,6 @@ func (p *probe) tookRequest(n *node, _ kv.NodeID, r *wire.Request) {
 				p.reached(UntoldForLong)
 			}
 			t.told = true
-		}
-	case r.Resolve != nil:
-		if t := p.txns[r.Resolve.Txn]; t != nil {
-			t.released = append(t.released, r.Shard)
 		}
 	}
 }

@@ -76,12 +76,6 @@ func (c *cluster) must(err error) {
 const trafficMax = 2 * time.Second
 
 func (r *recoveryRun) run() error {
-	defer func() {
-		for id := range r.repairs {
-			r.endRepair(id)
-		}
-	}()
-	r.repairs, r.repaired = map[kv.NodeID]*leaseRepair{}, true
 	r.begin()
 	r.faults.scheduleFaults()
 	r.runFor(r.cfg.Load.Length)
@@ -94,6 +88,11 @@ func (r *recoveryRun) run() error {
 		}
 		r.runFor(r.between(0, trafficMax))
 	}
+	return r.finish()
+}
+
+// finish lets the new clients work, makes the cluster whole again, and checks it.
+func (r *recoveryRun) finish() error {
 	r.runFor(trafficMax)
 	r.disturbRepair()
 	r.faults.heal()
@@ -185,10 +184,9 @@ func (r *recoveryRun) startAgain() {
 			*mean = 20 * time.Millisecond << r.rng.IntN(6)
 		}
 	}
-	r.healed = false
+	r.healed, r.repaired = false, false
 	for _, id := range r.order {
 		n := r.nodes[id]
-		r.repaired = r.repaired && !n.owesRepair()
 		r.after(r.between(0, 300*time.Millisecond), func() {
 			if n.state == down {
 				n.start()

@@ -15,7 +15,7 @@ import (
 	process "github.com/miruvor/miruvor/internal/node"
 )
 
-// leaseRepair repairs the leases on a recovered node, and ends with its process. It waits for its
+// leaseRepair repairs the leases on a node that has started again, and ends with its process. It waits for its
 // replies, so it runs as a coroutine.
 type leaseRepair struct {
 	node *node
@@ -30,17 +30,11 @@ type leaseRepair struct {
 // repairID is the ID of the requests of a repair.
 const repairID = placeID + 1
 
-func repairKey() []byte { return keyspace.NodeKey(keyspace.KindLeaseRepair) }
-
-// owesRepair reports whether the node's disk has the mark of a recovery.
-func (n *node) owesRepair() bool {
-	_, err := n.engine.Get(repairKey())
-	return err == nil
-}
-
-// beginRepair does what a real node does once it runs (node/leaserepair.go).
-func (n *node) beginRepair() {
-	if !n.c.cfg.Recover || !n.owesRepair() {
+// beginRepair does what a real node does once it runs (node/leaserepair.go). Runs without leases
+// leave it out.
+func (n *node) beginRepair(restarted bool) {
+	if n.c.driven != nil || n.c.cfg.Load.LeaseHolders == 0 && !n.c.cfg.Recover ||
+		!restarted && n.member.Role() == wire.RoleFounder {
 		return
 	}
 	p := &leaseRepair{node: n, slowness: time.Millisecond << n.c.rng.IntN(8)}
@@ -71,9 +65,6 @@ func (p *leaseRepair) run(yield func(*worker.Request) bool) {
 		}
 	}
 	n.c.trace.sayf("%v has repaired the leases, and ended %d", n.id, r.Ended)
-	b := n.engine.NewBatch()
-	n.c.must(b.Delete(repairKey()))
-	n.c.must(b.Commit())
 	n.c.repaired = true
 }
 
@@ -112,24 +103,11 @@ func (r *recoveryRun) disturbRepair() {
 	}
 }
 
-// awaitRepair waits for the end of all repairs. If the recovered nodes are gone before, as the
-// manual forbids, another one takes their place.
+// awaitRepair waits for the end of all repairs.
 func (r *recoveryRun) awaitRepair() {
-	owes := func(id kv.NodeID) bool { return r.nodes[id].owesRepair() }
-	for {
-		r.runUntil("the repair of the leases", 20*time.Second, func() bool {
-			return !slices.ContainsFunc(r.order, owes)
-		})
-		if r.repaired {
-			return
-		}
-		n := r.anybody()
-		b := n.engine.NewBatch()
-		r.must(b.Set(repairKey(), nil))
-		if r.must(b.Commit()); n.serves() {
-			n.beginRepair()
-		}
-	}
+	r.runUntil("the repair of the leases", 20*time.Second, func() bool {
+		return len(r.repairs) == 0
+	})
 }
 
 // missLeases has a node's copy of the system shard miss what happens to leases. At times it goes on

@@ -197,17 +197,12 @@ func (c *cluster) clearingTime() Time {
 	return 0
 }
 
-// checkLocks checks that all locks are released in time. They can lose their coordinator after the
-// faults too: see lastOrphan. And each new leader waits for the coordinator again, so the limit
-// counts from the last transfer of leadership. Moves cause those for a while, but not for ever.
+// checkLocks checks that all locks are released in time, however often their leaders change.
 func (c *finalChecks) checkLocks() {
 	limit := Time(c.cfg.stretch(orphanedMax))
-	movesEnd := c.root.history.Healed + 2*limit
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
 		case c.now < c.root.history.Healed+limit+c.clearingTime():
-		case c.now < c.probe.lastOrphan()+limit:
-		case c.now < min(c.probe.locksHandedOver, movesEnd)+limit:
 		case !c.ready():
 			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
 		default:

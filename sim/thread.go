@@ -60,6 +60,8 @@ func (t *thread) wake(d time.Duration) {
 func (t *thread) run() {
 	if m := t.node.monitor; m != nil {
 		defer m.stopForOldCopy()
+	} else if t.node.c.cfg.Revert {
+		defer t.node.stopIfReverted()
 	}
 	t.scheduled = false
 	if held := t.held; held != nil {

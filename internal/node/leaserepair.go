@@ -5,22 +5,20 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/repair"
-	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// LeaseRepair makes keys end with their leases after a recovery. The system shard may have lost a
-// lease, that a shard has keys of it, or that its revocation had begun; a shard may have lost that
-// one was revoked.
+// LeaseRepair makes keys end with their leases. After a recovery, or a revert of machines to
+// snapshots, the system shard may have lost a lease, that a shard has keys of it, or that its
+// revocation had begun; a shard may have lost that one was revoked.
 //
-// It tells the system shard of each lease that a shard knows, and that revokes those which it does
-// not have. Each step can be repeated. A lease that has ended just before its step is revoked once
-// more, and meanwhile its ID is taken.
+// A node can't tell whether it was reverted, so each start runs a repair. That tells the system
+// shard of each lease that a shard knows, which changes nothing if both agree. The system shard
+// revokes the leases that it does not have. Each step can be repeated.
 //
 // Tenants need no repair: one log has both their leases and their keys.
 type LeaseRepair struct {
@@ -78,93 +76,103 @@ func (r *LeaseRepair) progressOf(s *placement.Shard) *repairProgress {
 	return r.progress[key]
 }
 
+// knownLease is a lease as a shard knows it. grantID is 0 for none.
+type knownLease struct {
+	id      kv.LeaseID
+	grantID uint64
+}
+
 // repairShard attaches a shard to each of its leases, or waits for the end of that one.
+//
+// A lease that the system shard lacks may just have ended. So the system shard has to adopt a
+// lease only if the shard still knows it afterwards.
 func (r *LeaseRepair) repairShard(s *placement.Shard) error {
-	for p, ended := r.progressOf(s), kv.LeaseID(0); !p.done; {
-		id, grantID, err := r.nextLease(s, p.next)
+	var lacking, ended knownLease
+	for p := r.progressOf(s); !p.done; {
+		known, err := r.nextLease(s, p.next)
 		switch {
 		case err != nil:
 			return err
-		case grantID == 0:
+		case known.grantID == 0:
 			p.done = true
 			return nil
-		case id == ended: // its revocation had begun without this shard
-			return fmt.Errorf("it still has lease %d", id)
+		case known == ended: // its revocation had begun without this shard
+			return fmt.Errorf("it still has lease %d", known.id)
 		}
-		switch err := r.attach(s.ID, id, grantID); {
-		case err == nil:
-			p.next, p.done = id+1, id+1 == 0 // see kv.LeaseID.CompareStored
-		case errors.Is(err, kv.ErrLeaseNotFound):
-			ended = id
+		attach := &wire.Lease{Op: wire.LeaseAttach, ID: known.id, Shard: s.ID}
+		if known == lacking {
+			attach.GrantID = known.grantID
+		}
+		switch reply, err := r.Ask(worker.Request{Lease: attach}); {
+		case err != nil && !errors.Is(err, kv.ErrLeaseNotFound):
+			return err
+		case err == nil && reply.Lease.GrantID >= known.grantID:
+			p.next, p.done = known.id+1, known.id+1 == 0 // see kv.LeaseID.CompareStored
+		case known == lacking:
+			ended = known
 			r.Ended++
 		default:
-			return err
+			lacking = known
 		}
 	}
 	return nil
 }
 
-// nextLease returns a shard's first lease from an ID on. grantID is 0 if there is none.
-func (r *LeaseRepair) nextLease(
-	s *placement.Shard, from kv.LeaseID,
-) (id kv.LeaseID, grantID uint64, err error) {
+// nextLease returns a shard's first lease from an ID on.
+func (r *LeaseRepair) nextLease(s *placement.Shard, from kv.LeaseID) (knownLease, error) {
 	reply, err := r.Ask(worker.Request{LeaseShard: s.ID, Lease: &wire.Lease{
 		Op: wire.LeaseKeys, Next: true, ID: from, Splits: s.Splits,
 	}})
 	if err != nil {
-		return 0, 0, err
+		return knownLease{}, err
 	}
-	if reply.Lease.Lease.Revision != 0 { // it has listed keys
-		return 0, 0, feature.LeaseRepair.Missing()
-	}
-	return reply.Lease.Lease.ID, reply.Lease.GrantID, nil
-}
-
-// attach tells the system shard of a shard's lease. If that is gone, it returns
-// kv.ErrLeaseNotFound after its revocation.
-func (r *LeaseRepair) attach(shard kv.ShardID, id kv.LeaseID, grantID uint64) error {
-	reply, err := r.Ask(worker.Request{Lease: &wire.Lease{
-		Op: wire.LeaseAttach, ID: id, Shard: shard, GrantID: grantID,
-	}})
-	if err == nil && reply.Lease.GrantID < grantID {
-		return feature.LeaseRepair.Missing()
-	}
-	return err
+	return knownLease{reply.Lease.Lease.ID, reply.Lease.GrantID}, nil
 }
 
 const (
-	// repairPause follows a request that has failed: other shards may not be recovered yet.
+	// repairPause follows a request that has failed: a shard may have no leader yet.
 	repairPause = time.Second
+	// repairShardPause comes before each shard, so that few idle shards are awake at once.
+	repairShardPause = 10 * time.Millisecond
 	// repairFailuresLogged is the number of failures for which one is logged.
 	repairFailuresLogged = 60
 )
 
-// repairLeases runs a LeaseRepair if the directory has the mark, and then deletes that.
-func (s *store) repairLeases() {
-	if _, err := s.engine.Get(repair.LeaseRepairKey()); err != nil {
-		if !errors.Is(err, engine.ErrNotFound) {
-			s.fail(err)
-		}
+// repairLeases runs a LeaseRepair once. A node that founds its cluster has nothing to repair. One
+// that joins has, since the recovered nodes may leave before they have finished.
+func (n *Node) repairLeases() {
+	if !n.membership.restarted && n.membership.joined == nil {
 		return
 	}
-	r := LeaseRepair{Ask: func(req worker.Request) (worker.Reply, error) {
-		return s.doAt(s.stopping, kv.SystemShard, req)
-	}}
+	r := LeaseRepair{Ask: n.askForRepair}
 	for try := 1; ; try++ {
 		err := r.Run()
 		if err == nil {
 			break
 		}
 		if try%repairFailuresLogged == 0 {
-			s.log.Warn("the leases are not checked yet after the recovery", "error", err)
+			n.log.Warn("the leases are not checked yet", "error", err)
 		}
-		if !sleep(s.stopping, repairPause) {
+		if !sleep(n.stopping, repairPause) {
 			return
 		}
 	}
-	s.log.Info("the leases are checked after the recovery", "ended", r.Ended)
-	b := s.engine.NewBatch()
-	if err := errors.Join(b.Delete(repair.LeaseRepairKey()), b.Commit()); err != nil {
-		s.fail(err)
+	if r.Ended > 0 {
+		n.log.Warn("revoked leases that only some shards knew", event.Repair, "leases", r.Ended)
 	}
+}
+
+// askForRepair is LeaseRepair.Ask. It waits while the cluster has no leader or takes no writes: a
+// standby may get keys before their leases.
+func (n *Node) askForRepair(req worker.Request) (worker.Reply, error) {
+	isPrimary := func() bool {
+		state := n.systemState.Load()
+		return state != nil && state.Leader != 0 && state.Mode == wire.ModePrimary
+	}
+	beginsShard := req.Lease != nil && req.Lease.ID == 0
+	if beginsShard && !sleep(n.stopping, repairShardPause) ||
+		!poll(n.stopping, repairPause, isPrimary) {
+		return worker.Reply{}, kv.ErrStopped
+	}
+	return n.store.doAt(n.stopping, kv.SystemShard, req)
 }

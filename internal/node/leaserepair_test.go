@@ -3,7 +3,6 @@ package node
 import (
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -18,8 +17,6 @@ type repairStage struct {
 	shards placement.Map
 	// knows has the shards that know the lease, attached those that the system shard was told of.
 	knows, attached map[kv.ShardID]bool
-	// earlier has the shards whose leaders have an earlier version.
-	earlier map[kv.ShardID]bool
 	// before runs before a shard answers.
 	before func(kv.ShardID) error
 }
@@ -28,7 +25,7 @@ type repairStage struct {
 func newRepairStage() *repairStage {
 	s := &repairStage{
 		knows: map[kv.ShardID]bool{}, attached: map[kv.ShardID]bool{},
-		earlier: map[kv.ShardID]bool{}, before: func(kv.ShardID) error { return nil },
+		before: func(kv.ShardID) error { return nil },
 	}
 	s.cut("m", 2, 1)
 	return s
@@ -50,13 +47,9 @@ func (s *repairStage) ask(req worker.Request) (worker.Reply, error) {
 		return worker.Reply{}, err
 	}
 	resp, q := &wire.LeaseResponse{}, req.Lease
-	switch earlier := s.earlier[req.LeaseShard]; {
-	case q.Op == wire.LeaseAttach && earlier: // it keeps its lower GrantID
-		resp.GrantID = q.GrantID - 1
+	switch {
 	case q.Op == wire.LeaseAttach:
-		resp.GrantID, s.attached[q.Shard] = q.GrantID, true
-	case earlier: // it lists the keys of the lease
-		resp.Lease = kv.Lease{ID: q.ID, Revision: kv.FirstRevision}
+		resp.GrantID, s.attached[q.Shard] = 5, true
 	case s.knows[req.LeaseShard]:
 		resp.Lease.ID, resp.GrantID = -1, 5
 	}
@@ -92,19 +85,21 @@ func TestLeaseRepairReturnsToAShard(t *testing.T) {
 	s.wantAttached(t, 1, 3)
 }
 
-func TestLeaseRepairWaitsForEarlierVersions(t *testing.T) {
-	for shard, meanwhile := range map[kv.ShardID][]kv.ShardID{kv.SystemShard: nil, 1: {2}} {
-		s := newRepairStage()
-		s.knows[1], s.knows[2], s.earlier[shard] = true, true, true
-		r := LeaseRepair{Ask: s.ask}
-		if err := r.Run(); err == nil || !strings.Contains(err.Error(), "earlier version") {
-			t.Errorf("the leader of %v has an earlier version: %v", shard, err)
+// A lease ends while the repair looks at it. Its ID stays free, since nothing adopts the lease.
+func TestLeaseRepairLeavesAnEndedLease(t *testing.T) {
+	s := newRepairStage()
+	s.knows[1] = true
+	r := LeaseRepair{Ask: func(req worker.Request) (worker.Reply, error) {
+		if req.Lease == nil || req.Lease.Op != wire.LeaseAttach {
+			return s.ask(req)
 		}
-		s.wantAttached(t, meanwhile...)
-		clear(s.earlier)
-		if err := r.Run(); err != nil {
-			t.Fatal(err)
+		if req.Lease.GrantID != 0 {
+			t.Error("the system shard has to adopt the lease")
 		}
-		s.wantAttached(t, 1, 2)
+		clear(s.knows)
+		return worker.Reply{}, kv.ErrLeaseNotFound
+	}}
+	if err := r.Run(); err != nil || r.Ended != 0 {
+		t.Errorf("the repair has ended %d leases: %v", r.Ended, err)
 	}
 }

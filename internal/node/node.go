@@ -239,7 +239,7 @@ func (n *Node) run() {
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.tickLedger)
 	n.running.Go(n.forgetEndedLeases)
-	n.running.Go(n.store.repairLeases)
+	n.running.Go(n.repairLeases)
 	n.running.Go(n.finishTakeover)
 	n.running.Go(n.finishRejoin)
 	n.running.Go(func() { n.backups.Run(n.stopping) })

@@ -9,10 +9,12 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 // stopForOldCopy is deferred by a thread. If a replica has found signs of an old copy, the node
@@ -24,6 +26,13 @@ func (t *thread) stopForOldCopy() {
 	}
 	t.worker.Abandon()
 	switch err, _ := reason.(error); {
+	case errors.Is(err, worker.ErrReverted):
+		_ = t.node.writer.Submit(raftlog.Job{}) // it fails only if the node stops
+		t.node.fail(fmt.Errorf("%w. Probably machines were reverted to snapshots of different "+
+			"moments, or lost power with durability os. If only a minority was, start the other "+
+			"nodes, and then this one. Otherwise the shards would not fit together: stop all "+
+			"nodes, and either run miruvor recover report, plan and apply for all of them, or "+
+			"miruvor restore with a backup. See %s", err, datadir.RevertedPage))
 	case errors.Is(err, replica.ErrOldCopy):
 		t.node.fail(fmt.Errorf("%w. Probably %s is an old copy, such as a snapshot of a volume, "+
 			"or the machine lost power with durability os. miruvor rebuild %[2]s replaces it with "+

@@ -55,13 +55,8 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 			}
 			forgetLeases(t, c.configs[2].Dir)
 			recoverLast(c)
-			c.await("the repair", func() error {
-				_, err := c.nodes[2].engine.Get(repair.LeaseRepairKey())
-				if !errors.Is(err, engine.ErrNotFound) {
-					return fmt.Errorf("the mark is left: %v", err)
-				}
-				return nil
-			})
+			r := LeaseRepair{Ask: c.nodes[2].askForRepair} // it ends no sooner than the node's own
+			c.await("the repair", r.Run)
 			alive := []kv.LeaseID{wholeLease, leaseWithoutShards, closedLease}
 			c.wantLeased(slices.Repeat(alive, 2)...)
 			put := kv.PutRequest{Key: []byte("b"), Lease: closedLease}

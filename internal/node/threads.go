@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -116,10 +117,11 @@ func (n *Node) startThreads() error {
 	identity := n.membership.identity()
 	count := cmp.Or(n.cfg.Workers, workerCount())
 	list, claims := make([]*thread, count), &worker.Claims{}
+	witness := worker.NewWitness(n.raftlog, n.self.ID, count, rand.Uint32())
 	for i := range list {
 		t, cfg := newThread(n, i), n.workerConfig(i, count, identity)
 		cfg.Engine = timedEngine{cfg.Engine, t.prefetcher}
-		cfg.Clock, cfg.Claims = &t.stopwatch, claims
+		cfg.Clock, cfg.Claims, cfg.Witness = &t.stopwatch, claims, witness
 		w, err := worker.Open(cfg, n.cfg.hooks.clock())
 		if err != nil {
 			return err

@@ -11,6 +11,8 @@ import (
 // mayChangeLease reports whether the cluster's mode allows a request.
 func mayChangeLease(mode wire.ModeState, req *wire.Lease) bool {
 	switch {
+	case req.Op == wire.LeaseAttach && req.GrantID != 0: // which may revoke the lease
+		return mode.Mode == wire.ModePrimary
 	case !req.Once() && req.Op != wire.LeaseKeepAlive:
 		return true
 	case req.Epoch == 0:

@@ -47,15 +47,15 @@ const (
 
 // The kinds of a node's own entries.
 const (
-	KindIdentity    Kind = 'n'
-	KindPeer        Kind = 'p'
-	KindClient      Kind = 'c'
-	KindLost        Kind = 'l'
-	KindClusterMap  Kind = 'm'
-	KindMissed      Kind = 'g'
-	KindRemoved     Kind = 'z'
-	KindDeleted     Kind = 'd'
-	KindLeaseRepair Kind = 'e'
+	KindIdentity   Kind = 'n'
+	KindPeer       Kind = 'p'
+	KindClient     Kind = 'c'
+	KindLost       Kind = 'l'
+	KindClusterMap Kind = 'm'
+	KindMissed     Kind = 'g'
+	KindRemoved    Kind = 'z'
+	KindDeleted    Kind = 'd'
+	// Releases before 0.5.0 may have left an empty value of kind 'e'.
 	KindEmptied     Kind = 'f'
 	KindRecovering  Kind = 'r'
 	KindPlan        Kind = 'q'

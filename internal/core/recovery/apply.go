@@ -91,7 +91,8 @@ func (p *Plan) keepOnly(own []Shard, e engine.Engine, log *raftlog.Log, dir repl
 	if err != nil {
 		return err
 	}
-	return errors.Join(replica.RemoveUnusedLogs(e, log), log.Sync())
+	// Without the notes, no survivor counts as an old copy any more.
+	return errors.Join(replica.RemoveUnusedLogs(e, log), log.RemoveNotes(), log.Sync())
 }
 
 // regroup writes into b the first state of a shard's new Raft group.

@@ -119,7 +119,7 @@ func (r *Replica) connect() {
 	}
 	*r.outbox = outbox{
 		group: g, revisions: r.revisions, reads: r.reads, snapshots: r.snapshots,
-		members: r.members, idling: r.idling, splits: r.splits,
+		members: r.members, idling: r.idling, splits: r.splits, locks: r.locks,
 	}
 	r.rivals, r.samples = &rivals{group: g}, &logSamples{group: g}
 	*r.snapshots = Snapshots{group: g, members: r.members, samples: r.samples}

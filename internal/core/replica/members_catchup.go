@@ -47,6 +47,9 @@ func (a *catchUp) applied(now wire.Instant, index uint64, roundMax time.Duration
 // CaughtUp marks the replica as a full copy from the start.
 func (m *Members) CaughtUp() { m.catchUp.done = true }
 
+// HasCaughtUp reports whether the replica has caught up with a leader since it was opened.
+func (m *Members) HasCaughtUp() bool { return m.catchUp.done }
+
 // committed updates the replica's catch-up state, and takes an offer that waited for it.
 func (m *Members) committed(now wire.Instant, _ *Output) {
 	m.noteApplied(now)

@@ -25,6 +25,7 @@ type outbox struct {
 	members   *Members
 	idling    *Idling
 	splits    *Splits
+	locks     *locks
 	// acked is the last acknowledgement to the leader since the last tick.
 	acked ack
 	// noticed has the commit index of the last MsgApp for each follower.
@@ -197,6 +198,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 				msg.Followed, msg.Compacted = now < o.afterQuorum(followedFor), o.state.compacted
 			}
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index
+			msg.Silences = o.locks.silences()
 		}
 	case raftpb.MsgHeartbeatResp:
 		if o.members.IsAbsent() {

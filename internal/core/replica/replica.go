@@ -315,6 +315,7 @@ func (r *Replica) receiveHeartbeat(now wire.Instant, from kv.ReplicaID, m *wire.
 	r.renewPromise(now, from, m)
 	r.closed.promised(m.Closed, m.ClosedIndex)
 	if m.ClosedIndex > 0 {
+		r.locks.takeSilences(m.Silences)
 		r.members.catchUp.heard(now, m.ClosedIndex)
 		r.members.noteApplied(now)
 		received := max(r.outbox.acks.last, r.state.applied.Index)

@@ -128,7 +128,10 @@ func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out 
 
 // propose proposes the entry that commits or aborts a transaction here.
 func (d *decisions) propose(h *txnLocks, data []byte) bool {
-	h.deciding = d.proposeEntry(data)
+	if h.unproposed { // an abort releases only the locks that are before it in the log
+		h.unproposed = !d.proposeEntry(h.entry())
+	}
+	h.deciding = !h.unproposed && d.proposeEntry(data)
 	return h.deciding
 }
 

@@ -37,9 +37,14 @@ type txnLocks struct {
 	set *lockSet
 	// prepareIndex is the index of its prepare entry, 0 until that is applied.
 	prepareIndex uint64
+	// unproposed means that the prepare entry waits for earlier writes: see proposeDue.
+	unproposed bool
 	// since is when this leader last heard from the coordinator, and lockedAt when it gave the
 	// locks; 0 for never.
 	since, lockedAt wire.Instant
+	// silence is how long the leaders have waited for the coordinator. Followers know it too, so
+	// that the next leader waits only for the rest of the time.
+	silence wire.Instant
 	// preparing is the Prepare that is not answered yet.
 	preparing *preparing
 	// deciding means that a commit or an abort is proposed. waiting are answered once

@@ -99,12 +99,24 @@ func (p *prepares) prepare(now wire.Instant, w *waiter, out *Output) {
 	}}
 	h.transfer = wire.TransferTime(int(req.LongBytes))
 	h.values, h.deposits = p.deposits.valuesOf(req.Values)
-	if !p.proposeEntry(h.entry()) {
+	h.preparing = p.newPreparing(from, req)
+	h.unproposed = p.queue.needsRevisionUpTo(h.preparing.writes)
+	if !h.unproposed && !p.proposeEntry(h.entry()) {
 		p.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 		return
 	}
-	h.preparing = p.newPreparing(from, req)
 	p.locks.add(h)
+}
+
+// proposeDue proposes the prepare entries whose keys have no unproposed writes any more. The
+// transaction builds on these writes, so any part of the log that has its locks must have them too.
+// A recovery may go on from such a part, and commit the transaction.
+func (p *prepares) proposeDue() {
+	for _, h := range p.locks.order {
+		if h.unproposed && !p.queue.needsRevisionUpTo(h.preparing.writes) {
+			h.unproposed = !p.proposeEntry(h.entry())
+		}
+	}
 }
 
 func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {

@@ -30,6 +30,7 @@ func (q *queue) propose(now wire.Instant, out *Output) {
 		return
 	}
 	q.evaluated = q.evaluated[ready:]
+	q.locks.prepares.proposeDue()
 	for _, it := range batch {
 		it.eval.SetRevision(it.rev)
 		if !it.writes() {

@@ -56,8 +56,9 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 	r.prepares.answerReady(out) // transactions that they waited for may be aborted
 	for _, h := range r.locks.order {
 		if h.since == 0 {
-			h.since = now
+			h.since = now - h.silence
 		}
+		h.silence = now - h.since
 		if h.clear != nil {
 			h.clear.ahead.dropped = false
 		}
@@ -76,6 +77,36 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 		}
 	}
 	r.tickOutcomes(now, out)
+}
+
+const (
+	// silenceTold is the silence from which on followers learn of it. A live coordinator sends its
+	// heartbeats more often, and so has the whole of abortAfter to find the next leader.
+	silenceTold = wire.Instant(600 * time.Millisecond)
+	// silencesMax keeps a leader's heartbeat short.
+	silencesMax = 256
+	millisecond = wire.Instant(time.Millisecond)
+)
+
+// silences returns wire.Raft.Silences for a leader's heartbeat.
+func (l *locks) silences() (list []uint64) {
+	for _, h := range l.order {
+		if h.silence >= silenceTold && h.prepareIndex != 0 && len(list) < 2*silencesMax {
+			list = append(list, h.prepareIndex, uint64(h.silence/millisecond))
+		}
+	}
+	return list
+}
+
+// takeSilences gives a follower's locks the silences in a heartbeat.
+func (l *locks) takeSilences(list []uint64) {
+	told := map[uint64]uint64{}
+	for ; len(list) >= 2; list = list[2:] {
+		told[list[0]] = list[1]
+	}
+	for _, h := range l.order {
+		h.silence = wire.Instant(told[h.prepareIndex]) * millisecond
+	}
 }
 
 // tickOutcomes sends unconfirmed outcomes to the other shards again, and deletes old

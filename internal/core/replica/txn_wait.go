@@ -138,6 +138,7 @@ const waiterAlive = timing.Commit * 3 / 2
 
 // tick refuses the Prepares whose coordinators are silent.
 func (p *prepares) tick(now wire.Instant, out *Output) {
+	p.proposeDue() // the writes may have been dropped
 	p.dropWaiters(func(w *waiter) bool {
 		p.locks.retryDue = p.locks.retryDue || w.req.Batch > 0 // locks may be stuck by now
 		if now < w.since+p.timeout(waiterAlive) {

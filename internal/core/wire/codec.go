@@ -6,9 +6,14 @@ const (
 	messageResponse   = 3<<2 | kindStruct
 	messageGreeting   = 4<<2 | kindStruct
 	messageHeartbeats = 5<<2 | kindStruct
+
+	messageSenderLog      = 6<<2 | kindUint
+	messageSenderWrites   = 7<<2 | kindUint
+	messageReceiverLog    = 8<<2 | kindUint
+	messageReceiverWrites = 9<<2 | kindUint
 )
 
-// AppendMessage appends the encoding of m to buf. Exactly one field of m is set, and a
+// AppendMessage appends the encoding of m to buf. Exactly one pointer of m is set, and a
 // raft message has a type for which Travels is true.
 func AppendMessage(buf []byte, m *Message) []byte {
 	switch {
@@ -23,6 +28,10 @@ func AppendMessage(buf []byte, m *Message) []byte {
 	case m.Heartbeats != nil:
 		buf = appendHeartbeats(append(buf, messageHeartbeats), m.Heartbeats)
 	}
+	buf = appendUint(buf, messageSenderLog, m.Counts.Sender.Log)
+	buf = appendUint(buf, messageSenderWrites, m.Counts.Sender.Writes)
+	buf = appendUint(buf, messageReceiverLog, m.Counts.Receiver.Log)
+	buf = appendUint(buf, messageReceiverWrites, m.Counts.Receiver.Writes)
 	return appendEnd(buf)
 }
 
@@ -48,6 +57,14 @@ func DecodeMessage(data []byte) (m Message, rest []byte, err error) {
 			m.Greeting = r.greeting()
 		case messageHeartbeats:
 			m.Heartbeats = r.heartbeats()
+		case messageSenderLog:
+			m.Counts.Sender.Log = r.uint()
+		case messageSenderWrites:
+			m.Counts.Sender.Writes = r.uint()
+		case messageReceiverLog:
+			m.Counts.Receiver.Log = r.uint()
+		case messageReceiverWrites:
+			m.Counts.Receiver.Writes = r.uint()
 		default:
 			r.skip(tag)
 		}

@@ -96,7 +96,7 @@ func elements[T any](r *reader, sizeMin int, element func(*reader, *T)) []T {
 }
 
 // number is the element type of a list of numbers.
-type number interface{ ~uint32 | ~int64 }
+type number interface{ ~uint32 | ~int64 | ~uint64 }
 
 // appendNumbers appends a bytes field with the numbers as varints.
 func appendNumbers[T number](buf []byte, tag byte, list []T) []byte {

@@ -282,7 +282,7 @@ type Lease struct {
 	TTL   int64
 	Shard kv.ShardID
 	// GrantID distinguishes the lease from earlier ones with the same ID, for
-	// LeaseClose and LeaseForget. A LeaseAttach has it after a recovery: the shard knows the
+	// LeaseClose and LeaseForget. A LeaseAttach has it in a repair: the shard knows the
 	// lease already, and the system shard revokes it there if it is gone.
 	GrantID uint64
 	// Splits is the data shard's number of splits, as far as the sender knows. A shard

@@ -36,6 +36,7 @@ func newGenerator(seed uint64, full bool) *generator {
 func (g *generator) message() Message {
 	var m Message
 	g.union(reflect.ValueOf(&m).Elem(), 1)
+	g.value(reflect.ValueOf(&m.Counts).Elem(), 1)
 	return m
 }
 
@@ -76,7 +77,7 @@ func alternatives(v reflect.Value, first int) []reflect.Value {
 	for i := first; i < v.NumField(); i++ {
 		if f := v.Field(i); f.Kind() == reflect.Struct {
 			list = append(list, alternatives(f, 0)...)
-		} else {
+		} else if f.Kind() == reflect.Pointer {
 			list = append(list, f)
 		}
 	}

@@ -26,7 +26,7 @@ func Earlier(a, b Instant) Instant {
 	return a
 }
 
-// Message is a message between two nodes. Exactly one field is set. It is immutable
+// Message is a message between two nodes. Exactly one of its pointers is set. It is immutable
 // once sent.
 type Message struct {
 	Raft     *Raft
@@ -35,6 +35,21 @@ type Message struct {
 	Greeting *Greeting
 	// Heartbeats are sent only to nodes that support them: see Raft.Idle.
 	Heartbeats *Heartbeats
+	// Counts is zero unless the cluster has several shards with keys.
+	Counts LogCounts
+}
+
+// LogCounts let a node find out that its data directory is an old copy: see worker.Witness.
+type LogCounts struct {
+	// Receiver is the highest count that the sender has had from the receiver.
+	Sender, Receiver LogCount
+}
+
+// LogCount is the number of durable writes to a node's log.
+type LogCount struct {
+	// Log distinguishes the logs that a node has had. It is 0 if the count is unknown.
+	Log    uint64
+	Writes uint64
 }
 
 // Raft is a message between two replicas of a shard. MsgSnap is never sent this way:
@@ -61,6 +76,9 @@ type Raft struct {
 	Followed bool
 	// Compacted, in a heartbeat to a follower that does not answer, is the compaction floor.
 	Compacted kv.Revision
+	// Silences, in a heartbeat, has two numbers for each lock whose coordinator has fallen silent:
+	// the index of its prepare entry, and the milliseconds of silence.
+	Silences []uint64
 	// Idle, in a heartbeat response, means that the follower is ready to go idle and
 	// supports Heartbeats.
 	Idle bool

@@ -21,6 +21,7 @@ const (
 	raftLease       = 10<<2 | kindUint
 	raftFollowed    = 11<<2 | kindUint
 	raftCompacted   = 12<<2 | kindUint
+	raftSilences    = 13<<2 | kindBytes
 )
 
 const (
@@ -76,6 +77,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendUint(buf, raftLease, uint64(m.Lease))
 	buf = appendBool(buf, raftFollowed, m.Followed)
 	buf = appendUint(buf, raftCompacted, uint64(m.Compacted))
+	buf = appendNumbers(buf, raftSilences, m.Silences)
 	return appendEnd(buf)
 }
 
@@ -113,6 +115,8 @@ func (r *reader) raft() *Raft {
 			out.Followed = r.bool()
 		case raftCompacted:
 			out.Compacted = kv.Revision(r.uint())
+		case raftSilences:
+			out.Silences = numbers[uint64](r, math.MaxUint64)
 		case raftLease:
 			out.Lease = Instant(r.uint())
 		default:

@@ -19,7 +19,7 @@ func (m *Message) SizeHint() int {
 	size := messageOverheadBytes
 	switch {
 	case m.Raft != nil:
-		size += len(m.Raft.Msg.GetContext())
+		size += len(m.Raft.Msg.GetContext()) + numbersSize(m.Raft.Silences)
 		for _, e := range m.Raft.Msg.GetEntries() {
 			size += elementOverheadBytes + len(e.Data)
 		}

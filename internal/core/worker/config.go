@@ -38,8 +38,9 @@ type Config struct {
 	// directory; 0 for the first directory.
 	Incarnation kv.Incarnation
 	Engine      engine.Engine
-	// Claims is the same for all workers of a node.
-	Claims *Claims
+	// Claims and Witness are the same for all workers of a node. Witness may be nil.
+	Claims  *Claims
+	Witness *Witness
 	// Clock measures requests, unless it is nil. The caller tells it of passes and events.
 	Clock *stopwatch.Clock
 	// Commit commits a batch of applied entries to the engine; nil is Batch.Commit.

@@ -28,6 +28,7 @@
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed
 //	Comparisons    lets the leaders compare their replicas in turn
+//	witnessing     keeps an old copy of the data directory out of elections
 //	mapSteps       reports the steps of splits and merges to the system shard
 //	Revisions      asks the oracle for revisions; under load in rounds
 //	closeRequests  asks leaders to close revisions

@@ -189,7 +189,12 @@ func (w *Worker) collectEffects(now wire.Instant) {
 		if m != nil && m.Shard == oracle && m.Msg.GetType() == raftpb.MsgHeartbeat {
 			m.Allocated = w.control.LastAllocated()
 		}
-		w.effects.Sends = append(w.effects.Sends, s)
+		if m == nil || w.witnessing.lets(m) {
+			w.effects.Sends = append(w.effects.Sends, s)
+		}
+	}
+	if w.witnessing.counts.Load() {
+		w.witnessing.stamp(w.effects.Sends)
 	}
 	w.effects.Saves = append(w.effects.Saves, w.out.Saves...)
 	w.effects.Streams = append(w.effects.Streams, w.out.Streams...)

@@ -20,6 +20,7 @@ func (w *Worker) RefreshMap(now wire.Instant) { w.rpc.RefreshMap(now) }
 // mapChanged publishes a newer shard map.
 func (w *Worker) mapChanged(_ wire.Instant, m *placement.Map) {
 	w.effects.Map = m
+	w.witnessing.mapChanged(m)
 	w.revisions.oracleChanged()
 	w.replicas.mapChanged()
 	w.tenants.mapChanged()

@@ -33,6 +33,7 @@ type Worker struct {
 	removalChecks removalChecks
 	comparisons   Comparisons
 	early         earlyMessages
+	witnessing    witnessing
 	// steps has one element for splits, and one for merges.
 	steps [2]mapSteps
 
@@ -113,6 +114,11 @@ func (w *Worker) connect(now wire.Instant) {
 	}
 	w.comparisons = newComparisons(&w.replicas)
 	w.early = earlyMessages{}
+	w.witnessing = witnessing{
+		Witness: cmp.Or(w.cfg.Witness, new(Witness)), replicas: &w.replicas,
+		effects: &w.effects.Effects,
+	}
+	w.witnessing.mapChanged(w.cfg.Map)
 	w.steps = [2]mapSteps{
 		{calls: &w.calls, replicas: &w.replicas, affected: splitting, next: nextSplitStep},
 		{calls: &w.calls, replicas: &w.replicas, affected: merging, next: nextMergeStep},
@@ -184,6 +190,7 @@ func (w *Worker) SystemState() SystemState { return w.system.published }
 
 // Tick is called at a fixed interval.
 func (w *Worker) Tick(now wire.Instant) {
+	w.witnessing.tick(now)
 	w.replicas.tick(now)
 	w.publishAllocated(now, w.control.LastAllocated())
 	w.control.Tick(now)
@@ -230,6 +237,7 @@ func (w *Worker) Cancel(now wire.Instant, id uint64) { w.calls.cancel(now, id) }
 func (w *Worker) Receive(now wire.Instant, from kv.NodeID, m wire.Message) {
 	w.replicas.schedule.noteInput()
 	switch {
+	case !w.witnessing.admits(now, from, &m):
 	case m.Raft != nil:
 		w.receiveRaft(now, from, m.Raft)
 	case m.Request != nil && m.Request.Compare != nil:

@@ -14,6 +14,7 @@ import (
 // These parts of the manual say what to do.
 const (
 	OldCopiesPage    = `"Old copies of directories" in docs/guide/old-copies.md`
+	RevertedPage     = `"Snapshots of all machines" in docs/guide/old-copies.md`
 	TwoHistoriesPage = `"Two histories" in docs/guide/old-copies.md`
 )
 

@@ -8,7 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
-	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -69,8 +68,7 @@ func recoverAlone(
 		return found, err
 	}
 	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {
-		return errors.Join(step("engine"), member.MoveToCluster(b, found.id, d.Desc.Recovering),
-			markLeaseRepair(b))
+		return errors.Join(step("engine"), member.MoveToCluster(b, found.id, d.Desc.Recovering))
 	})
 }
 
@@ -108,12 +106,6 @@ func LogsOf(log *raftlog.Log) datadir.Logs {
 	}
 	return logs
 }
-
-// LeaseRepairKey returns the key that marks an engine whose leases need repair after a recovery.
-func LeaseRepairKey() []byte { return keyspace.NodeKey(keyspace.KindLeaseRepair) }
-
-// markLeaseRepair writes into b that the node has to repair the leases when it runs.
-func markLeaseRepair(b engine.Batch) error { return b.Set(LeaseRepairKey(), nil) }
 
 // Earlier versions marked a directory as recovering before they checked it. If they then
 // refused it, they had changed nothing else, and the mark means nothing.

@@ -52,12 +52,8 @@ func applyPlan(
 	if err := errors.Join(d.LeaveToOperator(), d.RaiseFormat(formatFor(plan))); err != nil {
 		return self, err
 	}
-	return self, plan.Apply(e, log, &r.Identity, func(b engine.Batch) (err error) {
-		if _, ok := plan.Shards[0].On(self); ok {
-			err = markLeaseRepair(b)
-		}
-		return errors.Join(err, d.UnmarkDiverged())
-	})
+	unmark := func(engine.Batch) error { return d.UnmarkDiverged() }
+	return self, plan.Apply(e, log, &r.Identity, unmark)
 }
 
 // survivorReport returns the report of a node that is to stay in its cluster.

@@ -329,7 +329,8 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	}
 	if !b.Empty() || suspended { // the node does not wait for the maps of lost nodes
 		err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered)
-		if err := errors.Join(err, markLeaseRepair(b), o.markRecovering(e, b)); err != nil {
+		// Without the log's notes, the node goes on even if it is an old copy.
+		if err := errors.Join(err, log.RemoveNotes(), o.markRecovering(e, b)); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}

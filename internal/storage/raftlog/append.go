@@ -76,6 +76,9 @@ func (l *Log) append(recs []Record) error {
 			l.batch.addPosition(g)
 		}
 	}
+	if l.noter != nil {
+		l.addNotes(len(recs) > 0)
+	}
 	before := l.files.nextSeq
 	var bytes int64
 	for i := range recs {
@@ -184,11 +187,14 @@ func (b *batch) add(g *Group, rec *Record) {
 		rest = rest[b.addEntries(g, rest):]
 	}
 	if h := rec.Hard; h != nil {
-		hard := hardState{term: h.GetTerm(), vote: h.GetVote(), commit: h.GetCommit()}
-		start := b.beginSimple(kindHard, change{group: g, hard: hard})
-		b.buf = appendHard(b.buf, hard)
-		endRecord(b.buf, start)
+		b.addHard(g, hardState{term: h.GetTerm(), vote: h.GetVote(), commit: h.GetCommit()})
 	}
+}
+
+func (b *batch) addHard(g *Group, hard hardState) {
+	start := b.beginSimple(kindHard, change{group: g, hard: hard})
+	b.buf = appendHard(b.buf, hard)
+	endRecord(b.buf, start)
 }
 
 func (b *batch) beginSimple(kind recordKind, c change) int {

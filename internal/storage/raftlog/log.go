@@ -29,6 +29,9 @@ type Log struct {
 	round uint64
 	// evictHand and rewriteHand are the round-robin positions in order.
 	evictHand, rewriteHand int
+	// noter may be nil. notes is the buffer for its notes.
+	noter Noter
+	notes []Note
 
 	cached   atomic.Int64
 	stats    stats
@@ -109,7 +112,7 @@ func (l *Log) Group(shard kv.ShardID) *Group {
 func (l *Log) Groups() []kv.ShardID {
 	var out []kv.ShardID
 	for _, g := range l.groupList() {
-		if !g.empty() {
+		if g.shard < firstNote && !g.empty() {
 			out = append(out, g.shard)
 		}
 	}
@@ -155,6 +158,9 @@ func (l *Log) syncData() error {
 	err := l.onFiles((*files).sync)
 	if err == nil {
 		l.removals.synced()
+	}
+	if err == nil && l.noter != nil {
+		l.noter.Synced()
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -37,5 +38,32 @@ func TestLatePrepareAfterForgottenCommit(t *testing.T) {
 		st.await(o)
 		st.Wait(time.Second)
 		other.expect("a", "new")
+	})
+}
+
+// The coordinator dies, and the leaders of both shards change more often than they would wait for
+// it. Its locks end all the same.
+func TestLocksKeepTheirAgeAcrossLeaders(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		h := st.others(st.leader(1), st.leader(2))[0]
+		st.Drop = func(m *sim.Message) bool { return m.Request != nil && m.Request.Decide != nil }
+		h.ask(puts("a", "1", "z", "1"))
+		st.Settle()
+		h.Kill()
+		locks := func() int {
+			return st.leader(1).Replica(1).Load().Locks + st.leader(2).Replica(2).Load().Locks
+		}
+		if locks() != 2 {
+			st.Failf("there are %d locks", locks())
+		}
+		for range 3 {
+			st.Wait(800 * time.Millisecond)
+			for shard := kv.ShardID(1); shard <= 2; shard++ {
+				st.transfer(shard, st.others(h, st.leader(shard))[0])
+			}
+		}
+		if locks() > 0 {
+			st.Failf("%d locks are left", locks())
+		}
 	})
 }

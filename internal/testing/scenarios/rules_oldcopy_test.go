@@ -430,3 +430,31 @@ func TestLateMessagesShowNoOldCopy(t *testing.T) {
 		st.agree()
 	})
 }
+
+// Two machines are reverted to the same moment, and go on. The third has a later snapshot, and
+// starts late. It stops neither of them, and gives neither its half of a transaction.
+func TestLateSnapshotStopsNoServingMajority(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}, health: true}, func(st *cluster) {
+		h, other, third := st.node(1), st.node(2), st.node(3)
+		h.write(puts("a", "old", "z", "old"))
+		st.Wait(time.Second)
+		copies := map[*node]sim.Directory{h: h.copyDirectory(), other: other.copyDirectory()}
+		h.Start()
+		other.Start()
+		st.Wait(5 * time.Second)
+		for range 50 {
+			h.write(puts("a", "lost", "z", "lost"))
+		}
+		st.Wait(time.Second)
+		st.goBack(copies)
+		st.ForgetLeaders()
+		st.Wait(5 * time.Second)
+		third.Start()
+		st.Wait(20 * time.Second)
+		if !h.Runs() || !other.Runs() || third.Runs() {
+			st.Failf("running: %v, %v, the third: %v", h.Runs(), other.Runs(), third.Runs())
+		}
+		h.expect("a", "old")
+		h.expect("z", "old")
+	})
+}

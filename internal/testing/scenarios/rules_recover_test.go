@@ -104,3 +104,44 @@ func TestRecoveredShardIsBelowFloor(t *testing.T) {
 		}
 	})
 }
+
+// A transaction over two shards builds on a put that still waits for its revision. The survivor has
+// the commit record, and the other shard's log only up to any entry. It never has the transaction's
+// version of the key without that of the put.
+func TestRecoveryKeepsNoWriteWithoutTheOneBefore(t *testing.T) {
+	for _, key := range []string{"a", "z"} { // either shard may be the primary one
+		prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+			h, shard := st.node(3), kv.ShardID(1)
+			if key == "z" {
+				shard = 2
+			}
+			if st.leader(shard) == h {
+				st.transfer(shard, st.node(2))
+			}
+			if st.leader(shard) == st.leader(kv.SystemShard) {
+				st.transfer(shard, st.others(h, st.leader(shard))[0])
+			}
+			l := st.leader(shard)
+			l.put(key, "first")
+			st.Wait(100 * time.Millisecond)
+			last := l.Replica(shard).Applied().Index + 1
+			st.Drop = func(m *sim.Message) bool {
+				r := m.RaftOf(shard)
+				return r != nil && m.To == h.ID && r.Msg.GetIndex()+
+					uint64(len(r.Msg.GetEntries())) > last
+			}
+			st.Hold = func(m *sim.Message) bool { return m.Request != nil && m.Request.Oracle != nil }
+			put := l.ask(puts(key, "second"))
+			st.Settle()
+			both := st.others(h, l)[0].ask(puts("a", "third", "z", "third"))
+			st.Settle()
+			st.Hold = nil
+			st.must(st.await(put).Err)
+			st.must(st.await(both).Err)
+			st.Wait(100 * time.Millisecond)
+			st.goOnAlone(h)
+			h.Kill()
+			h.Check()
+		})
+	}
+}
