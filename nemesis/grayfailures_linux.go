@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/aside"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -70,7 +71,7 @@ var grayFailures = []grayFailure{
 
 // checkStatus returns nil if status names the node and the cause, and blames no other node.
 func (g *grayFailure) checkStatus(v *overview.View, faulty string) error {
-	at := slices.IndexFunc(v.Nodes, func(n overview.Node) bool { return n.Name == faulty })
+	at := slices.IndexFunc(v.Nodes, func(n verdict.Node) bool { return n.Name == faulty })
 	if at < 0 {
 		return fmt.Errorf("status lacks %s: %q", faulty, v.Troubles)
 	}

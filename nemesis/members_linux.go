@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // move moves a copy of a shard. Its numbers choose among the shards, the shard's nodes,
@@ -42,7 +42,7 @@ func (m move) begin(ctx context.Context, a *faultyCluster) error {
 
 func (m move) choose(ctx context.Context, a *faultyCluster) (kv.ShardMove, error) {
 	view, err := a.everybody.Cluster(ctx)
-	view.Shards = slices.DeleteFunc(view.Shards, func(s overview.Shard) bool {
+	view.Shards = slices.DeleteFunc(view.Shards, func(s verdict.Shard) bool {
 		return s.ID.IsTenant() != m.ofTenant
 	})
 	if err != nil || len(view.Shards) == 0 {

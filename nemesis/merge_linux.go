@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 )
 
 // merge merges a shard into the one before it.
@@ -17,7 +17,7 @@ func (m merge) begin(ctx context.Context, a *faultyCluster) error {
 	ctx, cancel := context.WithTimeout(ctx, splitMax)
 	defer cancel()
 	shards, err := a.everybody.Shards(ctx)
-	shards = slices.DeleteFunc(shards, func(s overview.Shard) bool { return s.ID.IsTenant() })
+	shards = slices.DeleteFunc(shards, func(s verdict.Shard) bool { return s.ID.IsTenant() })
 	if err != nil || len(shards) < 3 { // the first one is the system shard
 		a.observe("there is nothing to merge: %d shards, %v", len(shards), err)
 		return nil

@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -130,7 +132,11 @@ func (n *node) look() {
 	}
 	m, reports := n.c.mapChanges.named(n.shards.Map()), placement.NewReports(n.answers())
 	n.planner.Look(n.now(), &m, reports)
-	if left := placement.Assess(&m, reports).Left(); len(left) > 0 {
+	var left []kv.NodeID
+	if m.HasLeaving() {
+		left = verdict.Judge(&m, reports).Left()
+	}
+	if len(left) > 0 {
 		if next, err := m.Remove(left[0]); err == nil {
 			n.c.resting = false
 			n.ask(&next)
@@ -167,6 +173,9 @@ func (n *node) answers() []kv.StatusAnswer {
 		for _, t := range other.threads {
 			a.Status.Shards = append(a.Status.Shards, other.measured(t.worker.Replicas())...)
 		}
+		slices.SortFunc(a.Status.Shards, func(s, o kv.ShardStatus) int {
+			return cmp.Compare(s.ID, o.ID)
+		})
 		for _, third := range n.c.order {
 			a.Status.Nodes = append(a.Status.Nodes, kv.NodeStatus{
 				ID: third, Connected: other.reaches(n.c.nodes[third]),

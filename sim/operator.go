@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -126,9 +127,9 @@ func (p *procedure) promote(via *node, m *placement.Map, r *placement.Reports) b
 		return true
 	case known == nil:
 	case known.State == placement.NodeLearner:
-		next, err := m.Promote(id, r)
+		next, err := verdict.Judge(m, r).Promote(id)
 		p.request(via, "promote "+id.String(), next, err)
-	case placement.Assess(m, r).Votes(id) == nil:
+	case verdict.Judge(m, r).Votes(id) == nil:
 		p.checkVotes(id, m)
 		p.reboot(p.anybody())
 		return true
@@ -165,7 +166,7 @@ func (p *procedure) remove(via *node, m *placement.Map, r *placement.Reports) bo
 	case known.State != placement.NodeLeaving:
 		next, err := m.Leave(p.old, r)
 		p.request(via, "remove "+p.old.String(), next, err)
-	case placement.Assess(m, r).HasLeft(p.old) == nil:
+	case verdict.Judge(m, r).HasLeft(p.old) == nil:
 		next, err := m.Remove(p.old)
 		p.request(via, "drop "+p.old.String(), next, err)
 	}
@@ -188,7 +189,7 @@ func (p *procedure) drain(switchOff func(*node)) command {
 			return true
 		case since == 0:
 			since, n.drainer = p.shards.Version(), p
-		case m.Version() >= since && placement.Assess(m, r).MayGo(p.old) == nil:
+		case m.Version() >= since && verdict.Judge(m, r).MayGo(p.old) == nil:
 			p.checkUnneeded(n)
 			switchOff(n)
 			return true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
@@ -119,8 +120,7 @@ func (k *Keeper) holdsForMost(shard kv.ShardID, holds func(kv.NodeID) bool) bool
 	if s == nil || len(s.Nodes) == 0 {
 		return true
 	}
-	others := slices.DeleteFunc(slices.Clone(s.Nodes), holds)
-	return 2*len(others) < len(s.Nodes)
+	return verdict.HasMajority(s.Nodes, holds)
 }
 
 // widerMax is the number of revocations whose repeats a node recognizes.

@@ -5,7 +5,8 @@ import "cmp"
 // Finding is a fault of a node, with its cause and remedy: see docs/reference/health.md.
 type Finding struct {
 	Kind FindingKind `json:"kind"`
-	// Node is at fault. If only a link is known to be, Peer is its other end.
+	// Node is at fault, or 0 in a verdict's finding of the whole cluster. If only a link is known
+	// to be at fault, Peer is its other end.
 	Node NodeID `json:"node"`
 	Peer NodeID `json:"peer,omitempty"`
 	// Shard is set if only the node's replica of this shard is affected.
@@ -20,13 +21,15 @@ type Finding struct {
 	Remedy string `json:"remedy"`
 }
 
-// FindingKind is a word such as disk_hung. Package health declares them.
+// FindingKind is a word such as disk_hung. Packages health and verdict declare them.
 type FindingKind string
 
 // Severity says what a finding means for its node, also to a release that does not know the kind.
 type Severity string
 
 const (
+	// SeverityNotice is a risk of a cluster that works as it was set up. Only a verdict has it.
+	SeverityNotice Severity = "notice"
 	// SeverityWarning is only reported.
 	SeverityWarning Severity = "warning"
 	// SeverityDegraded means that other nodes should lead and run jobs.

@@ -156,6 +156,9 @@ type Maintainer interface {
 
 // StatusAnswer is a node's status, or the error of asking for it.
 type StatusAnswer struct {
+	// Endpoint is the address that a client has asked, empty if a node has asked its peer.
+	Endpoint string
+	// Node is 0 if it is not known which node should have answered.
 	Node   NodeID
 	Status Status
 	Err    error

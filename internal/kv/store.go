@@ -164,6 +164,17 @@ func (s *Status) CheckPeer(address string) error {
 	return nil
 }
 
+// Shard returns the status of the node's replica of a shard, nil if it has none.
+func (s *Status) Shard(id ShardID) *ShardStatus {
+	i, ok := slices.BinarySearchFunc(s.Shards, id, func(s ShardStatus, id ShardID) int {
+		return cmp.Compare(s.ID, id) // a node lists its shards in order
+	})
+	if !ok {
+		return nil
+	}
+	return &s.Shards[i]
+}
+
 // HasAllKeys reports whether the node has a complete replica of every user shard.
 func (s *Status) HasAllKeys() bool {
 	var ranges []Range

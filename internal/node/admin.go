@@ -8,10 +8,10 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // clusterAdmin changes the cluster's map for administrators: its nodes, and the
@@ -127,8 +127,8 @@ func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, bega
 }
 
 // outage describes the nodes that this one does not reach.
-func (a *clusterAdmin) outage() overview.Outage {
-	return overview.Outage{Map: new(a.namedMap()), Runs: a.node.isRunning}
+func (a *clusterAdmin) outage() verdict.Outage {
+	return verdict.Outage{Map: new(a.namedMap()), Runs: a.node.isRunning}
 }
 
 // namedMap returns the map. If it has no nodes yet, the nodes of the configuration are

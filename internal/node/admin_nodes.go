@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
@@ -32,7 +33,7 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 // waits, finishLeaving does that.
 func (a *clusterAdmin) awaitGone(ctx context.Context, id kv.NodeID) error {
 	var leftAt time.Time
-	return a.awaitSafety(ctx, id, "is leaving", func(f *placement.Safety, id kv.NodeID) error {
+	return a.awaitSafety(ctx, id, "is leaving", func(f *verdict.Verdict, id kv.NodeID) error {
 		if a.shards.Map().IsGone(id) {
 			return nil
 		}
@@ -70,13 +71,13 @@ func (a *clusterAdmin) DrainNode(
 	if unchanged, err = a.request(ctx, drain); err != nil || !drained {
 		return unchanged, a.outage().ExplainNoMajority(err, id)
 	}
-	return unchanged, a.awaitSafety(ctx, id, "is being drained", (*placement.Safety).HasDrained)
+	return unchanged, a.awaitSafety(ctx, id, "is being drained", (*verdict.Verdict).HasDrained)
 }
 
 // PromoteNode implements kv.NodeAdmin.
 func (a *clusterAdmin) PromoteNode(ctx context.Context, id kv.NodeID) error {
 	promote := func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
-		return m.Promote(id, r)
+		return verdict.Judge(m, r).Promote(id)
 	}
 	// Scripts promote a learner as soon as it serves, which is before it has its replicas.
 	catchingUp, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout/2)
@@ -89,20 +90,20 @@ func (a *clusterAdmin) PromoteNode(ctx context.Context, id kv.NodeID) error {
 	if err != nil {
 		return err
 	}
-	return a.awaitSafety(ctx, id, "is being promoted", (*placement.Safety).Votes)
+	return a.awaitSafety(ctx, id, "is being promoted", (*verdict.Verdict).Votes)
 }
 
 // awaitSafety assesses the cluster until check returns anything but kv.ErrUnfinished. If ctx ends
 // first, the error has the node, its state, and the last reason.
 func (a *clusterAdmin) awaitSafety(
 	ctx context.Context, id kv.NodeID, state string,
-	check func(*placement.Safety, kv.NodeID) error,
+	check func(*verdict.Verdict, kv.NodeID) error,
 ) error {
 	reason := kv.ErrUnfinished
 	for {
 		m := a.namedMap()
 		if reports, err := a.reports(ctx); err == nil {
-			reason = check(placement.Assess(&m, reports), id)
+			reason = check(verdict.Judge(&m, reports), id)
 			if !errors.Is(reason, kv.ErrUnfinished) {
 				return reason
 			}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -36,7 +36,7 @@ func TestFiveFoundersSurviveTwoFailures(t *testing.T) {
 	c.awaitAll()
 	c.await("five voters", func() error {
 		reports, err := c.nodes[4].reports(t.Context())
-		if got := placement.Assess(c.nodes[4].shards.Map(), reports).Survives(); got != 2 {
+		if got := verdict.Judge(c.nodes[4].shards.Map(), reports).Survives; got != 2 {
 			return fmt.Errorf("it survives %d failures: %v", got, err)
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
@@ -84,7 +85,7 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	left := placement.Assess(m, placement.NewReports(answers)).Left()
+	left := verdict.Judge(m, placement.NewReports(answers)).Left()
 	if len(left) == 0 || !sleep(ctx, leavePause) {
 		return
 	}

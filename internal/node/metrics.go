@@ -11,7 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/health"
-	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -119,7 +119,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 // sink sends metrics to Prometheus.
 type sink struct{ ch chan<- prometheus.Metric }
 
-// survival is a result of placement.Safety.Survives, and until when metrics repeat it.
+// survival is a result of verdict.Verdict.Survives, and until when metrics repeat it.
 type survival struct {
 	failures int
 	until    time.Time
@@ -141,7 +141,7 @@ func (s sink) safety(ctx context.Context, n *Node) {
 			return // its disk hangs
 		}
 		until := time.Now().Add(survivalPauses * assessPause(&m))
-		last = &survival{placement.Assess(&m, reports).Survives(), until, found}
+		last = &survival{verdict.Judge(&m, reports).Survives, until, found}
 		n.survival.Store(last)
 	}
 	s.put(failuresSurvived, float64(last.failures))

@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
@@ -94,7 +95,8 @@ func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
 	if err == nil {
 		poll(ctx, comparePause, func() bool {
 			answers, _ := n.askAll(n.stopping) // the error is this node's own
-			err = placement.NewReports(answers[1:]).MayRebuild(n.shards.Map(), n.self.ID)
+			others := verdict.Judge(nil, placement.NewReports(answers[1:]))
+			err = errors.Join(others.MayRebuild(n.self.ID)...)
 			return err == nil
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -187,12 +188,12 @@ func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
 	return lackingShards(n.shards.Map(), answers)
 }
 
-// lackingShards is placement.Safety.Lacking for the first node of the answers.
+// lackingShards is verdict.Verdict.Lacking for the first node of the answers.
 func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
 	for _, a := range answers {
 		if errors.Is(a.Err, errNoStatus) {
 			return nil, true // 0.1.0 never tells
 		}
 	}
-	return placement.Assess(m, placement.NewReports(answers)).Lacking(answers[0].Node)
+	return verdict.Judge(m, placement.NewReports(answers)).Lacking(answers[0].Node)
 }

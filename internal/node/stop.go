@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
@@ -173,7 +173,7 @@ func (n *Node) close() error {
 	return errors.Join(append(errs, n.disks.close(), n.dir.Close())...)
 }
 
-// AskToStop returns nil if the node may stop now (placement.Safety.MayStop), or else the reason.
+// AskToStop returns nil if the node may stop now (verdict.Verdict.MayStop), or else the reason.
 // From the first call on, other nodes see that it wants to stop. It goes on serving.
 func (n *Node) AskToStop(ctx context.Context) error {
 	n.wantsToStop.Store(true)
@@ -182,5 +182,5 @@ func (n *Node) AskToStop(ctx context.Context) error {
 		return err
 	}
 	m := n.namedMap()
-	return placement.Assess(&m, reports).MayStop(n.self.ID)
+	return verdict.Judge(&m, reports).MayStop(n.self.ID)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -40,16 +41,8 @@ func (t *Tenant) Standing() kv.Standing {
 }
 
 func (t *Tenant) lacksQuorum() bool {
-	s, running := t.shards.Map().Shard(t.tenant), 0
-	if s == nil {
-		return false // calls fail with kv.ErrTenantNotFound
-	}
-	for _, node := range s.Nodes {
-		if t.node.isRunning(node) {
-			running++
-		}
-	}
-	return 2*running <= len(s.Nodes)
+	s := t.shards.Map().Shard(t.tenant) // without one, calls fail with kv.ErrTenantNotFound
+	return s != nil && !verdict.HasMajority(s.Nodes, t.node.isRunning)
 }
 
 // Status implements kv.Store. A node without a replica asks one that has it.

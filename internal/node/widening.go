@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -44,7 +45,7 @@ func (n *Node) tryWidening(ctx context.Context) bool {
 		_ = n.proposeMap(ctx, &next, time.Now()) // another founder may be first
 		return false
 	}
-	return placement.Assess(&m, reports).AllVote()
+	return verdict.Judge(&m, reports).AllVote()
 }
 
 // awaitWidening holds a write back while widen runs.

@@ -105,7 +105,8 @@ func TestSplitPrimarySavesItsKeys(t *testing.T) {
 		return st.State == kv.Fenced && strings.Contains(st.Problem, "aside")
 	})
 	a.requireLostWriteSaved()
-	view := overview.View{Follow: must(a.server.Status(t.Context())).Follow}
+	var view overview.View
+	view.Follow = must(a.server.Status(t.Context())).Follow
 	if text := view.FollowText(); !strings.HasPrefix(text, "earlier keys: ") {
 		t.Errorf("the status lists no files: %q", text)
 	}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // tenantStores puts a follow.Store before each tenant of a node, and owns their goroutines.
@@ -136,7 +136,7 @@ func (all *tenantStores) FollowStatuses(ctx context.Context) map[kv.ShardID]*kv.
 			if r.Epoch > epochs[id] {
 				statuses[id], epochs[id] = r.Status, r.Epoch
 			} else if r.Epoch == epochs[id] {
-				statuses[id] = overview.MergeFollow(statuses[id], r.Status)
+				statuses[id] = verdict.MergeFollow(statuses[id], r.Status)
 			}
 		}
 	}

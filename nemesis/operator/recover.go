@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // loss is a cluster that has lost its majority. All nodes are down.
@@ -56,7 +56,7 @@ func (c *cluster) chooseMinority() []*node {
 	return chosen
 }
 
-func (c *cluster) shards() (all []overview.Shard) {
+func (c *cluster) shards() (all []verdict.Shard) {
 	c.awaitCall("the shards", root, c.nodes,
 		func(ctx context.Context, client *httpclient.Client) (err error) {
 			all, err = client.Shards(ctx)
@@ -65,8 +65,8 @@ func (c *cluster) shards() (all []overview.Shard) {
 	return all
 }
 
-func shardsNotOn(nodes []*node, all []overview.Shard) (ids []kv.ShardID) {
-	votesThere := func(r overview.Replica) bool {
+func shardsNotOn(nodes []*node, all []verdict.Shard) (ids []kv.ShardID) {
+	votesThere := func(r verdict.Replica) bool {
 		return !r.Learner &&
 			slices.ContainsFunc(nodes, func(n *node) bool { return n.name == r.NodeName })
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -95,7 +96,7 @@ func (c *cluster) isWhole() error {
 		case len(p.peers()) != len(c.members)-1 || len(p.life.Member().Peers()) != len(p.peers()):
 			return fmt.Errorf("%v lists %v, and has not met all", m, p.peers())
 		}
-		if err := placement.Assess(p.named(), p.reports()).Votes(p.id()); err != nil {
+		if err := verdict.Judge(p.named(), p.reports()).Votes(p.id()); err != nil {
 			return fmt.Errorf("%v: %w", m, err)
 		}
 	}

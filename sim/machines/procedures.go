@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -80,7 +81,7 @@ func (c *cluster) addAndPromote() bool {
 		case node == nil:
 			return placement.Map{}, kv.ErrNodeNotFound
 		case node.State == placement.NodeLearner:
-			return m.Promote(node.ID, r)
+			return verdict.Judge(m, r).Promote(node.ID)
 		}
 		return placement.Map{}, nil
 	})
@@ -101,7 +102,7 @@ func (c *cluster) remove() bool {
 		return m.Leave(id, r)
 	})
 	c.changeMap("remove", func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
-		if err := placement.Assess(m, r).HasLeft(id); err != nil || m.IsGone(id) {
+		if err := verdict.Judge(m, r).HasLeft(id); err != nil || m.IsGone(id) {
 			return placement.Map{}, err
 		}
 		return m.Remove(id)

@@ -53,9 +53,5 @@ func (a *clusterAPI) view(r *http.Request, q *query) (overview.View, error) {
 	if err != nil {
 		return overview.View{}, err
 	}
-	answers := make([]overview.Answer, len(statuses))
-	for i, t := range statuses {
-		answers[i] = overview.Answer{Node: t.Node, Status: t.Status, Err: t.Err}
-	}
-	return overview.Merge(answers), nil
+	return overview.Merge(statuses), nil
 }

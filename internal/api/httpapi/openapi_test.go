@@ -14,6 +14,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -178,9 +179,9 @@ func TestDescriptionHasAllFields(t *testing.T) {
 	schemas := loadDescription(t).Components.Schemas
 	for name, typ := range map[string]reflect.Type{
 		"Cluster":        reflect.TypeFor[overview.View](),
-		"ClusterNode":    reflect.TypeFor[overview.Node](),
-		"ClusterShard":   reflect.TypeFor[overview.Shard](),
-		"ClusterReplica": reflect.TypeFor[overview.Replica](),
+		"ClusterNode":    reflect.TypeFor[verdict.Node](),
+		"ClusterShard":   reflect.TypeFor[verdict.Shard](),
+		"ClusterReplica": reflect.TypeFor[verdict.Replica](),
 		"Node":           reflect.TypeFor[kv.NodeStatus](),
 		"Status":         reflect.TypeFor[kvjson.Status](),
 		"Shard":          reflect.TypeFor[kvjson.Shard](),

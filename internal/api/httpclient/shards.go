@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -13,7 +14,7 @@ import (
 const shardsPath = "/v1/shards"
 
 // Shards lists the shards of the cluster.
-func (c *Client) Shards(ctx context.Context) ([]overview.Shard, error) {
+func (c *Client) Shards(ctx context.Context) ([]verdict.Shard, error) {
 	var j overview.Shards
 	err := c.exchange(ctx, http.MethodGet, shardsPath, nil, &j)
 	for i := range j.Shards {

@@ -1,5 +1,5 @@
-// Package survey asks all nodes of a cluster for their status over HTTP, and judges by the answers
-// whether the cluster can do without a node's data.
+// Package survey asks all nodes of a cluster for their status over HTTP, for the commands that
+// need a verdict and can't rely on the connections between the nodes.
 package survey
 
 import (
@@ -12,17 +12,17 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // AskAll asks the endpoints, and then the nodes in their answers.
-func AskAll(ctx context.Context, o httpclient.Options) []overview.Answer {
+func AskAll(ctx context.Context, o httpclient.Options) []kv.StatusAnswer {
 	answers := ask(ctx, o.Endpoints, o)
 	var more []string
 	for _, v := range answers {
 		for _, node := range v.Status.Nodes {
-			answered := slices.ContainsFunc(answers, func(a overview.Answer) bool {
+			answered := slices.ContainsFunc(answers, func(a kv.StatusAnswer) bool {
 				return a.Err == nil && a.Status.Node == node.ID
 			})
 			if node.Client != "" && !answered && !slices.Contains(o.Endpoints, node.Client) &&
@@ -38,7 +38,7 @@ func AskAll(ctx context.Context, o httpclient.Options) []overview.Answer {
 
 // WithoutStrangers takes the nodes of other clusters for down. Ours are the clusters of the first
 // answers, whose endpoints the user has named; if some of these serve, only those.
-func WithoutStrangers(answers []overview.Answer, named int) []overview.Answer {
+func WithoutStrangers(answers []kv.StatusAnswer, named int) []kv.StatusAnswer {
 	serves := map[kv.ClusterID]bool{}
 	someServe := false
 	for i, v := range answers {
@@ -50,7 +50,7 @@ func WithoutStrangers(answers []overview.Answer, named int) []overview.Answer {
 	}
 	for i, v := range answers {
 		if ok, known := serves[v.Status.Cluster]; v.Err == nil && (!known || someServe && !ok) {
-			answers[i] = overview.Answer{Endpoint: v.Endpoint, Err: overview.ErrOtherCluster}
+			answers[i] = kv.StatusAnswer{Endpoint: v.Endpoint, Err: verdict.ErrOtherCluster}
 		}
 	}
 	return answers
@@ -64,7 +64,7 @@ const (
 )
 
 // patience returns how long to wait for the nodes that have not answered yet.
-func patience(answers []overview.Answer) time.Duration {
+func patience(answers []kv.StatusAnswer) time.Duration {
 	var latency time.Duration
 	for i := range answers {
 		if calls := answers[i].Status.Calls; calls != nil {
@@ -80,10 +80,10 @@ func patience(answers []overview.Answer) time.Duration {
 var errHangs = errors.New("no answer")
 
 // ask asks each endpoint for its own status, all at the same time.
-func ask(ctx context.Context, endpoints []string, o httpclient.Options) []overview.Answer {
+func ask(ctx context.Context, endpoints []string, o httpclient.Options) []kv.StatusAnswer {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	answers := make([]overview.Answer, len(endpoints))
+	answers := make([]kv.StatusAnswer, len(endpoints))
 	var wg sync.WaitGroup
 	var first sync.Once
 	for i, endpoint := range endpoints {
@@ -101,8 +101,8 @@ func ask(ctx context.Context, endpoints []string, o httpclient.Options) []overvi
 	return answers
 }
 
-func askOne(ctx context.Context, endpoint string, options httpclient.Options) overview.Answer {
-	v := overview.Answer{Endpoint: strings.TrimPrefix(endpoint, "http://")}
+func askOne(ctx context.Context, endpoint string, options httpclient.Options) kv.StatusAnswer {
+	v := kv.StatusAnswer{Endpoint: strings.TrimPrefix(endpoint, "http://")}
 	options.Endpoints = []string{endpoint}
 	client, err := httpclient.New(options)
 	if err != nil {
@@ -115,8 +115,8 @@ func askOne(ctx context.Context, endpoint string, options httpclient.Options) ov
 }
 
 // Usable refuses answers that can't be merged: none, or from several clusters.
-func Usable(answers []overview.Answer) error {
-	var first *overview.Answer
+func Usable(answers []kv.StatusAnswer) error {
+	var first *kv.StatusAnswer
 	for i := range answers {
 		v := &answers[i]
 		switch {
@@ -135,9 +135,9 @@ func Usable(answers []overview.Answer) error {
 }
 
 // failures returns the errors of all answers, without repeating one.
-func failures(answers []overview.Answer) (all error) {
+func failures(answers []kv.StatusAnswer) (all error) {
 	for i, v := range answers {
-		same := func(o overview.Answer) bool { return o.Err.Error() == v.Err.Error() }
+		same := func(o kv.StatusAnswer) bool { return o.Err.Error() == v.Err.Error() }
 		if !slices.ContainsFunc(answers[:i], same) {
 			all = httpclient.JoinFailures(all, v.Err)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // TestOneHungNodeDelaysNothing asks two nodes, one of which accepts connections and
@@ -39,7 +38,7 @@ func TestSaturatedClusterGetsMoreTime(t *testing.T) {
 		time.Millisecond: time.Second, 150 * time.Millisecond: 3 * time.Second,
 		time.Minute: 5 * time.Second,
 	} {
-		answers := make([]overview.Answer, 2)
+		answers := make([]kv.StatusAnswer, 2)
 		answers[1].Status.Calls = &kv.Calls{Shards: []kv.ShardCalls{{}, {Latency: latency}}}
 		if got := patience(answers); got != want {
 			t.Errorf("calls of %v: %v, want %v", latency, got, want)

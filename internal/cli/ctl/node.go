@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -88,7 +89,7 @@ func adviseOnNodes(notes io.Writer, nodes []kv.NodeStatus) {
 		case n.RunsAt != "":
 			fmt.Fprintf(notes, "miruvor: %s runs at %s: restart it at %s, or run miruvor node "+
 				"move %[1]s %[2]s\n", n.Label(), n.RunsAt, n.Peer)
-		case overview.IsNotStarted(n):
+		case verdict.IsNotStarted(n):
 			fmt.Fprintf(notes, "miruvor: node %d was added and has not started yet: start it, or "+
 				"run miruvor node remove %[1]d\n", uint64(n.ID))
 		}
@@ -121,8 +122,8 @@ func linkState(n *kv.NodeStatus) string {
 	switch {
 	case n.Leaving:
 		return "leaving"
-	case overview.IsNotStarted(n):
-		return overview.StateNotStarted
+	case verdict.IsNotStarted(n):
+		return verdict.StateNotStarted
 	case n.Lost:
 		return "lost, and being replaced"
 	case n.LostIn > 0:

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
@@ -126,7 +127,7 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 			}
 			left := view.CopiesOn(n.ID)
 			if left == "" && !view.HasPlaces() {
-				return false, view.WithAbsent(overview.NoPlaces, 0, view.Shards...), nil
+				return false, view.WithAbsent(verdict.NoPlaces, 0, view.Shards...), nil
 			}
 			switch seen := view.Node(n.ID); {
 			case left != "", seen != nil && !seen.Drained && !seen.Leaving:
@@ -160,10 +161,10 @@ func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error 
 			case node != nil && node.Drained:
 				return false, "some nodes still take it for drained", nil
 			case !view.HasPlaces():
-				return false, view.WithAbsent(overview.NoPlaces, 0, view.Shards...), nil
+				return false, view.WithAbsent(verdict.NoPlaces, 0, view.Shards...), nil
 			case left == "":
 				return true, "", nil
-			case node != nil && node.State == overview.StateUnreachable:
+			case node != nil && node.State == verdict.StateUnreachable:
 				left = "it does not answer, and " + left
 			}
 			return false, view.WithAbsent(left, n.ID, view.Shards...), nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
@@ -101,7 +102,7 @@ type statefulSet struct {
 }
 
 // ordinal returns the number of a node's pod, -1 if the node is not of the set.
-func (s statefulSet) ordinal(n overview.Node) int {
+func (s statefulSet) ordinal(n verdict.Node) int {
 	number, ok := strings.CutPrefix(n.Name, s.name+"-")
 	if i, err := strconv.Atoi(number); ok && err == nil {
 		return i
@@ -112,14 +113,14 @@ func (s statefulSet) ordinal(n overview.Node) int {
 // plan returns the nodes to remove, or why the pods must not restart. Kubernetes restarts them
 // from the last to the first, and waits only for those that it has restarted. So the last ones
 // may be down, as they are after an update that has failed.
-func (s statefulSet) plan(nodes []overview.Node) (surplus []string, err error) {
-	lastFirst := func(a, b overview.Node) int { return s.ordinal(b) - s.ordinal(a) }
+func (s statefulSet) plan(nodes []verdict.Node) (surplus []string, err error) {
+	lastFirst := func(a, b verdict.Node) int { return s.ordinal(b) - s.ordinal(a) }
 	restarted := ""
 	for _, n := range slices.SortedFunc(slices.Values(nodes), lastFirst) {
 		switch {
 		case s.ordinal(n) >= s.count:
 			surplus = append(surplus, n.Name)
-		case n.Condition == overview.StateReady:
+		case n.Condition == verdict.StateReady:
 			restarted = cmp.Or(restarted, n.Name)
 		case restarted != "":
 			return nil, fmt.Errorf("%s is %s, and an update would restart %s meanwhile: bring "+

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 )
 
 // TestRolloutPlan goes to three pods, from nodes that are ready (r) or down (-).
@@ -18,11 +18,11 @@ func TestRolloutPlan(t *testing.T) {
 		"-rr":   "[] db-0 is down, and an update would restart db-2",
 		"r-rrr": "[] db-1 is down, and an update would restart db-2",
 	} {
-		nodes := []overview.Node{{Name: "db-other-7", Condition: overview.StateReady}}
+		nodes := []verdict.Node{{Name: "db-other-7", Condition: verdict.StateReady}}
 		for i, state := range states {
-			n := overview.Node{Name: fmt.Sprint("db-", i), Condition: overview.StateReady}
+			n := verdict.Node{Name: fmt.Sprint("db-", i), Condition: verdict.StateReady}
 			if state == '-' {
-				n.Condition = overview.StateDown
+				n.Condition = verdict.StateDown
 			}
 			nodes = append(nodes, n)
 		}

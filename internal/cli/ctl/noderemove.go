@@ -14,8 +14,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // nodeRemoval is the command that removes a node.
@@ -243,7 +243,7 @@ func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStat
 	for i := range nodes {
 		n := &nodes[i]
 		if n.ID != without.ID && !n.Leaving && !n.Drained && !n.Learner &&
-			!overview.IsNotStarted(n) {
+			!verdict.IsNotStarted(n) {
 			left = append(left, n.Label())
 		}
 	}

@@ -73,9 +73,9 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 		return r.putBack(cmd, args[0], owner)
 	}
 	var peers []string
-	err = r.await(cmd, func(t *survey.Redundancy) error {
-		peers = t.PeersOf(owner)
-		return errors.Join(t.WhyNeeded(owner)...)
+	err = r.await(cmd, owner, func(node *survey.Rebuild) []error {
+		peers = node.Peers()
+		return node.Refusals()
 	})
 	if err != nil {
 		return err
@@ -92,12 +92,12 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 // putBack restores a directory that was set aside.
 func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner repair.Owner) error {
 	var copies map[kv.ShardID]repair.Copy
-	err := r.await(cmd, func(t *survey.Redundancy) error {
-		at, err := t.Stopped(owner)
-		if err == nil {
-			copies = t.ReplicasOn(t.Nodes[at].ID)
+	err := r.await(cmd, owner, func(node *survey.Rebuild) []error {
+		var err error
+		if copies, err = node.Copies(); err != nil {
+			return []error{err}
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return err
@@ -117,25 +117,25 @@ func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner repair.
 // askPause is the time between two checks of the cluster.
 const askPause = 200 * time.Millisecond
 
-// await checks the cluster until it is healthy: it may still elect new leaders for the
+// await checks the cluster until refuse returns nothing: it may still elect new leaders for the
 // shards of a stopped node.
 func (r *rebuildCommand) await(
-	cmd *cobra.Command, judge func(t *survey.Redundancy) error,
+	cmd *cobra.Command, owner repair.Owner, refuse func(*survey.Rebuild) []error,
 ) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), r.timeout)
 	defer cancel()
 	tick := time.NewTicker(askPause)
 	defer tick.Stop()
-	var t survey.Redundancy
 	for {
-		views := r.askAll(ctx)
-		err := survey.Usable(views)
-		if err != nil {
-			err = fmt.Errorf("nothing was changed: %w", err)
-		} else {
-			t.Update(views)
-			err = judge(&t)
+		answers := r.askAll(ctx)
+		refusals := []error{survey.Usable(answers)}
+		if refusals[0] == nil {
+			refusals = refuse(survey.NewRebuild(owner, answers))
 		}
+		for i, why := range refusals {
+			refusals[i] = fmt.Errorf("nothing was changed: %w", why)
+		}
+		err := errors.Join(refusals...)
 		if err == nil || ctx.Err() != nil {
 			return term.Ended(cmd.Context(), err)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -151,12 +151,12 @@ func (r *Remote) withCause(ctx context.Context, client *httpclient.Client, err e
 		causes = append(causes, st.Name+" waits for "+st.Waiting)
 	}
 	for _, n := range st.Nodes {
-		if !n.Connected && !overview.IsNotStarted(&n) {
+		if !n.Connected && !verdict.IsNotStarted(&n) {
 			absent = append(absent, n.Label())
 		}
 	}
 	if len(absent) > 0 {
-		causes = append(causes, overview.NameAbsent(absent))
+		causes = append(causes, verdict.NameAbsent(absent))
 	}
 	if len(causes) == 0 {
 		return err
@@ -180,6 +180,6 @@ func etcdctlFlag(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 }
 
 // askAll asks all nodes of the cluster for their status.
-func (r *Remote) askAll(ctx context.Context) []overview.Answer {
+func (r *Remote) askAll(ctx context.Context) []kv.StatusAnswer {
 	return survey.AskAll(ctx, r.options(r.endpoints...))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
@@ -42,7 +43,7 @@ in its data files: compressed, with history, and without the latest writes, whic
 are in memory and in the log. miruvor du counts those too.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(c, cmd, listShards, func(j overview.Shards) []string {
-				tenants := len((&overview.View{Shards: j.Shards}).TenantShards())
+				tenants := len((&verdict.Summary{Shards: j.Shards}).TenantShards())
 				if all || tenants <= shardsListedMax {
 					return shardLines(*bounds, j)
 				}
@@ -65,24 +66,24 @@ func listShards(ctx context.Context, client *httpclient.Client) (overview.Shards
 // shardLines returns a table of shards.
 func shardLines(f term.BoundsFormat, j overview.Shards) []string {
 	var text strings.Builder
-	listed := make([]*overview.Shard, len(j.Shards))
+	listed := make([]*verdict.Shard, len(j.Shards))
 	for i := range j.Shards {
 		listed[i] = &j.Shards[i]
 	}
 	_ = printShardTable(&text, listed, f, true) // a strings.Builder takes everything
-	if (&overview.View{Shards: j.Shards}).IsOfTenant() {
+	if (&verdict.Summary{Shards: j.Shards}).IsOfTenant() {
 		return strings.Split(strings.TrimSpace(text.String()), "\n")
 	}
-	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
+	isSystem := func(s verdict.Shard) bool { return s.ID == kv.SystemShard }
 	if !slices.ContainsFunc(j.Shards, isSystem) {
 		text.WriteString("! no node that answers has shard 0, the system shard\n")
 	}
-	for _, gap := range overview.Gaps(j.Shards) {
+	for _, gap := range verdict.Gaps(j.Shards) {
 		from, to := f.Of(gap)
 		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+
 			"new, or its nodes are down\n", from, to)
 	}
-	if old := overview.MayBeOld(j.Shards); old != "" {
+	if old := verdict.MayBeOld(j.Shards); old != "" {
 		text.WriteString("! " + old + "\n")
 	}
 	return strings.Split(strings.TrimSpace(text.String()), "\n")

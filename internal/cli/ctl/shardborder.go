@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -125,7 +126,7 @@ func (b *borderChange) advise(err error) error {
 	switch lost := b.before.MajorityAbsent(b.needed()...); {
 	case errors.Is(err, kv.ErrUncertain) && lost != "":
 		return kv.Because(kv.ErrUncertain, "outcome unknown, the change may still happen: %s. %s "+
-			"Then run this again with --wait", lost, overview.AdviceNoMajority)
+			"Then run this again with --wait", lost, verdict.AdviceNoMajority)
 	case errors.Is(err, kv.ErrUncertain) && absent != "":
 		return fmt.Errorf("%w; %s. %s", err, absent, advice)
 	case mayGoOn(err):
@@ -135,15 +136,15 @@ func (b *borderChange) advise(err error) error {
 }
 
 // needed returns the shards that take part in the change: the system shard, and those at the key.
-func (b *borderChange) needed() []overview.Shard {
-	system := slices.DeleteFunc(slices.Clone(b.before.Shards), func(s overview.Shard) bool {
+func (b *borderChange) needed() []verdict.Shard {
+	system := slices.DeleteFunc(slices.Clone(b.before.Shards), func(s verdict.Shard) bool {
 		return s.ID != kv.SystemShard
 	})
 	return append(system, b.before.Around(b.key)...)
 }
 
 // beginsAt reports whether there is a shard, and it begins at a key.
-func beginsAt(s *overview.Shard, key []byte) bool {
+func beginsAt(s *verdict.Shard, key []byte) bool {
 	return s != nil && bytes.Equal(s.Keys().Start, key)
 }
 
@@ -250,8 +251,8 @@ func mayGoOn(err error) bool {
 
 // takers returns the shard that ended at the key before the change, if there was one. A merge
 // needs all of its nodes.
-func (b *borderChange) takers() []overview.Shard {
-	return slices.DeleteFunc(b.before.Around(b.key), func(s overview.Shard) bool {
+func (b *borderChange) takers() []verdict.Shard {
+	return slices.DeleteFunc(b.before.Around(b.key), func(s verdict.Shard) bool {
 		return s.Keys().Contains(b.key)
 	})
 }
@@ -303,7 +304,7 @@ func (w *mergeWatch) look(view *overview.View, now time.Time) (kv.ShardID, strin
 }
 
 func hasSystemLeader(view *overview.View) bool {
-	return slices.ContainsFunc(view.Shards, func(s overview.Shard) bool {
+	return slices.ContainsFunc(view.Shards, func(s verdict.Shard) bool {
 		return s.ID == kv.SystemShard && view.HasLeadersList(&s)
 	})
 }

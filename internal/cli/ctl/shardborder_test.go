@@ -12,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/kvfake"
@@ -73,11 +74,11 @@ func TestSplitWaits(t *testing.T) {
 // another, 0 for none. Its node n2 is down.
 func viewOfBorder(shard, into kv.ShardID) overview.View {
 	view := viewWith(1, 1)
-	view.Nodes[1] = overview.Node{
-		ID: 2, Name: "n2", State: overview.StateUnreachable, Condition: overview.StateDown,
+	view.Nodes[1] = verdict.Node{
+		ID: 2, Name: "n2", State: verdict.StateUnreachable, Condition: verdict.StateDown,
 	}
 	view.Shards[1].ShardStatus.End = []byte("m")
-	second := overview.Shard{Replicas: []overview.Replica{{Node: 1}, {Node: 2}}}
+	second := verdict.Shard{Replicas: []verdict.Replica{{Node: 1}, {Node: 2}}}
 	second.ShardStatus = kv.ShardStatus{ID: shard, Start: []byte("m"), Leader: 1}
 	second.MergesInto = into
 	view.Shards = append(view.Shards, second)
@@ -249,12 +250,12 @@ func TestMoveNamesNodeThatIsDown(t *testing.T) {
 // A leader takes a split in the moments before it finds that it has lost its majority.
 func TestSplitNamesLostMajority(t *testing.T) {
 	b := borderChange{key: []byte("x"), before: viewOfBorder(2, 0)}
-	b.before.Nodes = make([]overview.Node, 3)
-	var replicas []overview.Replica
+	b.before.Nodes = make([]verdict.Node, 3)
+	var replicas []verdict.Replica
 	for i := range b.before.Nodes {
 		n := &b.before.Nodes[i]
 		n.ID, n.Name = kv.NodeID(i+1), fmt.Sprint("n", i+1)
-		replicas = append(replicas, overview.Replica{Node: n.ID})
+		replicas = append(replicas, verdict.Replica{Node: n.ID})
 	}
 	for i := range b.before.Shards {
 		b.before.Shards[i].Replicas = replicas
@@ -263,7 +264,7 @@ func TestSplitNamesLostMajority(t *testing.T) {
 		"n3 does not answer. To wait for it",
 		"may still happen: n2, n3 do not answer, so shards 0, 2 have no majority. Start the nodes",
 	} {
-		b.before.Nodes[2-i].State = overview.StateUnreachable
+		b.before.Nodes[2-i].State = verdict.StateUnreachable
 		err := b.advise(kv.ErrUncertain)
 		if !mayGoOn(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %q, want %q in it", err, want)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -175,8 +176,8 @@ type moveWatch struct {
 	doubt    doubt
 }
 
-func (w *moveWatch) shard(view *overview.View) *overview.Shard {
-	i := slices.IndexFunc(view.Shards, func(s overview.Shard) bool { return s.ID == w.moved.ID })
+func (w *moveWatch) shard(view *overview.View) *verdict.Shard {
+	i := slices.IndexFunc(view.Shards, func(s verdict.Shard) bool { return s.ID == w.moved.ID })
 	if i < 0 {
 		return nil
 	}
@@ -190,7 +191,7 @@ func (w *moveWatch) waitsFor(view *overview.View) string {
 		return "no node tells of it"
 	}
 	has := func(node kv.NodeID) int {
-		return slices.IndexFunc(s.Replicas, func(r overview.Replica) bool { return r.Node == node })
+		return slices.IndexFunc(s.Replicas, func(r verdict.Replica) bool { return r.Node == node })
 	}
 	switch at := has(w.to); {
 	case !view.HasLeadersList(s):
@@ -231,7 +232,7 @@ func (w *moveWatch) undone(view *overview.View) string {
 	if s == nil || !view.HasLeadersList(s) || s.Nodes != nil || len(s.Replicas) > view.Replicas {
 		return ""
 	}
-	at := slices.IndexFunc(s.Replicas, func(r overview.Replica) bool { return r.Node == w.to })
+	at := slices.IndexFunc(s.Replicas, func(r verdict.Replica) bool { return r.Node == w.to })
 	switch {
 	case at < 0:
 		return "another change has taken " + w.moved.To + " off its nodes"

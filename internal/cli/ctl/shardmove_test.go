@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/kvfake"
@@ -21,14 +22,15 @@ import (
 // viewWith returns a cluster of n1 and n2 with the system shard and one other, which are on
 // one node.
 func viewWith(shard kv.ShardID, on kv.NodeID) overview.View {
-	view := overview.View{Nodes: []overview.Node{
+	var view overview.View
+	view.Nodes = []verdict.Node{
 		{ID: 1, Name: "n1", Storage: &kv.StorageStatus{}},
 		{ID: 2, Name: "n2", Storage: &kv.StorageStatus{}},
-	}}
+	}
 	for _, id := range []kv.ShardID{kv.SystemShard, shard} {
 		status := kv.Status{Shards: []kv.ShardStatus{{ID: id, Leader: on}}}
-		view.Shards = append(view.Shards, overview.Shard{
-			Shard: kvjson.NewStatus(status).Shards[0], Replicas: []overview.Replica{{Node: on}},
+		view.Shards = append(view.Shards, verdict.Shard{
+			Shard: kvjson.NewStatus(status).Shards[0], Replicas: []verdict.Replica{{Node: on}},
 		})
 	}
 	return view
@@ -37,7 +39,7 @@ func viewWith(shard kv.ShardID, on kv.NodeID) overview.View {
 // alsoOn gives the shard of viewWith another full copy, and sets how many it should have.
 func alsoOn(node kv.NodeID, replicas int) func(*overview.View) {
 	return func(v *overview.View) {
-		v.Shards[1].Replicas = append(v.Shards[1].Replicas, overview.Replica{Node: node})
+		v.Shards[1].Replicas = append(v.Shards[1].Replicas, verdict.Replica{Node: node})
 		v.Replicas = replicas
 	}
 }
@@ -47,7 +49,7 @@ func TestMoveWaitsForLeadersList(t *testing.T) {
 	nodes := []kv.NodeStatus{{ID: 1, Name: "n1"}, {ID: 2, Name: "n2"}}
 	learner := kv.ShardStatus{ID: 2, Leader: 1, Joining: true}
 	learner.Nodes = []kv.NodeID{2}
-	view := overview.Merge([]overview.Answer{
+	view := overview.Merge([]kv.StatusAnswer{
 		{Status: kv.Status{Node: 1, Name: "n1", Nodes: nodes}},
 		{Status: kv.Status{Node: 2, Name: "n2", Nodes: nodes, Shards: []kv.ShardStatus{learner}}},
 	})

@@ -11,8 +11,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 const statusText = `Show the state of the cluster: first what is wrong, then all nodes, then the
@@ -87,7 +87,7 @@ const (
 
 // askBetweenElections is askAll, repeated for a while during an election. A healthy cluster
 // hands leaderships over by itself, and its clients only wait for a moment.
-func (s *statusCommand) askBetweenElections(ctx context.Context) []overview.Answer {
+func (s *statusCommand) askBetweenElections(ctx context.Context) []kv.StatusAnswer {
 	views := s.askAll(ctx)
 	for begin := time.Now(); isElecting(views) && time.Since(begin) < electionMax; {
 		select {
@@ -105,7 +105,7 @@ func (s *statusCommand) askBetweenElections(ctx context.Context) []overview.Answ
 
 // isElecting reports whether a node knows no leader of one of its shards, or none knows the new
 // shard of a split or a tenant yet, although all nodes answer, have their data, and are connected.
-func isElecting(views []overview.Answer) (electing bool) {
+func isElecting(views []kv.StatusAnswer) (electing bool) {
 	for _, v := range views {
 		isCut := func(n kv.NodeStatus) bool { return !n.Connected }
 		if v.Err != nil || v.Status.Joining || slices.ContainsFunc(v.Status.Nodes, isCut) {
@@ -117,7 +117,7 @@ func isElecting(views []overview.Answer) (electing bool) {
 	}
 	t := merge(views)
 	return electing || t.TenantsMissing() > 0 ||
-		len(t.Shards) > 0 && !t.IsOfTenant() && len(overview.Gaps(t.Shards)) > 0
+		len(t.Shards) > 0 && !t.IsOfTenant() && len(verdict.Gaps(t.Shards)) > 0
 }
 
 func orDash(text string) string {

@@ -10,6 +10,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -21,7 +23,7 @@ const shardsListedMax = 20
 type topology struct{ overview.View }
 
 // merge combines the answers of the endpoints, at least one of which succeeded.
-func merge(answers []overview.Answer) topology { return topology{overview.Merge(answers)} }
+func merge(answers []kv.StatusAnswer) topology { return topology{overview.Merge(answers)} }
 
 // print prints t as text, problems and their remedies first. all lists every shard.
 func (t *topology) print(out io.Writer, all bool) error {
@@ -55,13 +57,13 @@ func (t *topology) print(out io.Writer, all bool) error {
 // printDates prints the last backup, the end of the certificates, and since when nodes are down.
 func (t *topology) printDates(out io.Writer) {
 	if b := t.Backups; b != nil && b.Time != nil {
-		fmt.Fprintln(out, "last backup", overview.FormatTime(*b.Time))
+		fmt.Fprintln(out, "last backup", verdict.FormatTime(*b.Time))
 	}
 	if first := t.FirstExpiry(); !first.IsZero() {
-		fmt.Fprintln(out, "certificates valid until", overview.FormatTime(first))
+		fmt.Fprintln(out, "certificates valid until", verdict.FormatTime(first))
 	}
 	for _, n := range t.Nodes {
-		since := overview.FormatTime(n.DownSince)
+		since := verdict.FormatTime(n.DownSince)
 		if n.DownEarlier {
 			since += " or earlier"
 		}
@@ -106,7 +108,7 @@ func (t *topology) versions() string {
 
 func (t *topology) printNodes(out io.Writer) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	hasZones := slices.ContainsFunc(t.Nodes, func(n overview.Node) bool { return n.Zone != "" })
+	hasZones := slices.ContainsFunc(t.Nodes, func(n verdict.Node) bool { return n.Zone != "" })
 	endLine := func(zone string) {
 		if hasZones {
 			fmt.Fprint(table, "\t", zone)
@@ -124,7 +126,7 @@ func (t *topology) printNodes(out io.Writer) error {
 			free = notation.Size(n.Storage.FreeBytes)
 		}
 		behind := notation.Grouped(n.Behind)
-		if n.Behind == 0 && n.State == overview.StateUnreachable {
+		if n.Behind == 0 && n.State == verdict.StateUnreachable {
 			behind = "-" // a leader may not know
 		}
 		state := n.Condition
@@ -149,7 +151,7 @@ func (t *topology) printNodes(out io.Writer) error {
 
 // printShards lists all shards, or only those with problems if there are many.
 func (t *topology) printShards(out io.Writer, all bool) error {
-	var listed []*overview.Shard
+	var listed []*verdict.Shard
 	wanted := t.CopiesWanted()
 	all = all || len(t.Shards) <= shardsListedMax
 	for i := range t.Shards {
@@ -176,10 +178,10 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 
 // printShardTable sorts shards by their tenants and keys, and prints them.
 func printShardTable(
-	out io.Writer, listed []*overview.Shard, bounds term.BoundsFormat, withSizes bool,
+	out io.Writer, listed []*verdict.Shard, bounds term.BoundsFormat, withSizes bool,
 ) error {
 	// By ID, the system shard is before the first of keys already.
-	slices.SortStableFunc(listed, func(a, b *overview.Shard) int {
+	slices.SortStableFunc(listed, func(a, b *verdict.Shard) int {
 		return cmp.Or(cmp.Compare(a.ID.Tenant(), b.ID.Tenant()),
 			bytes.Compare(a.Keys().Start, b.Keys().Start))
 	})
@@ -203,15 +205,15 @@ func printShardTable(
 }
 
 // showsLag reports whether the table has the lag of a replica beside its node.
-func showsLag(r overview.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
+func showsLag(r verdict.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
 
-func shardCells(s *overview.Shard, bounds term.BoundsFormat) string {
+func shardCells(s *verdict.Shard, bounds term.BoundsFormat) string {
 	from, to := bounds.OfShard(s.ID, s.Tenant, s.Keys())
 	return fmt.Sprintf("%d\t%s\t%s\t%s\t%s", s.ID, from, to, orDash(s.LeaderName), copies(s))
 }
 
 // shardSize returns a shard's size on disk, or a dash if it has nothing there or is not measured.
-func shardSize(s *overview.Shard) string {
+func shardSize(s *verdict.Shard) string {
 	if s.Bytes <= 1 {
 		return "-"
 	}
@@ -219,7 +221,7 @@ func shardSize(s *overview.Shard) string {
 }
 
 // replicas lists the shard's replicas, with their problems.
-func copies(s *overview.Shard) string {
+func copies(s *verdict.Shard) string {
 	var words []string
 	for _, r := range s.Replicas {
 		word := r.NodeName

@@ -8,8 +8,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 func nodesSeen(clients ...string) []kv.NodeStatus {
@@ -25,8 +25,8 @@ func nodesSeen(clients ...string) []kv.NodeStatus {
 
 // views returns the answers of a cluster of three: n1 leads shard 0, n2 leads shard 1,
 // which n1 believes that it still leads; n3 does not answer.
-func views() []overview.Answer {
-	return []overview.Answer{
+func views() []kv.StatusAnswer {
+	return []kv.StatusAnswer{
 		{Endpoint: "a:1", Status: kv.Status{
 			Cluster: 7, Node: 1, Name: "n1", Version: "v1", Revision: 90, Ready: true,
 			Storage: kv.StorageStatus{
@@ -112,7 +112,7 @@ func TestStatusWaitsForTheNewShardOfASplit(t *testing.T) {
 	}
 	for count, want := range map[int]bool{0: false, 2: true, 3: false} {
 		st := kv.Status{Node: 1, Ready: true, Shards: shards[:count]}
-		if got := isElecting([]overview.Answer{{Status: st}}); got != want {
+		if got := isElecting([]kv.StatusAnswer{{Status: st}}); got != want {
 			t.Errorf("with %d shards: %v", count, got)
 		}
 	}
@@ -135,11 +135,11 @@ func TestTheOrderOfAnswersDoesNotMatter(t *testing.T) {
 
 func TestViewsThatMakeNoPicture(t *testing.T) {
 	refused := errors.New("refused")
-	err := survey.Usable([]overview.Answer{{Err: refused}, {Err: errors.New("other")}})
+	err := survey.Usable([]kv.StatusAnswer{{Err: refused}, {Err: errors.New("other")}})
 	if !errors.Is(err, refused) {
 		t.Errorf("without an answer the error is %v, want the first one's", err)
 	}
-	err = survey.Usable([]overview.Answer{
+	err = survey.Usable([]kv.StatusAnswer{
 		{Endpoint: "a:1", Status: kv.Status{Cluster: 1}},
 		{Err: refused},
 		{Endpoint: "b:1", Status: kv.Status{Cluster: 2}},
@@ -156,7 +156,7 @@ func TestViewsThatMakeNoPicture(t *testing.T) {
 
 // manyShards returns the answers of a cluster of three nodes with 1,024 shards, of
 // which two have no leader.
-func manyShards() []overview.Answer {
+func manyShards() []kv.StatusAnswer {
 	shards := []kv.ShardStatus{{ID: 0, Leader: 1}}
 	for i := range 1024 {
 		s := kv.ShardStatus{ID: kv.ShardID(i + 1), Leader: 1, Start: []byte{byte(i >> 8), byte(i)}}
@@ -169,7 +169,7 @@ func manyShards() []overview.Answer {
 		shards = append(shards, s)
 	}
 	shards[7].Leader, shards[700].Leader = 0, 0
-	return []overview.Answer{{Endpoint: "a:1", Status: kv.Status{
+	return []kv.StatusAnswer{{Endpoint: "a:1", Status: kv.Status{
 		Cluster: 7, Node: 1, Name: "n1", Ready: true, Nodes: nodesSeen("a:1"), Shards: shards,
 	}}}
 }
@@ -216,7 +216,10 @@ func TestStatusFitsATerminal(t *testing.T) {
 	list := views()
 	list[0].Status.Alarms = []kv.Alarm{{Node: 2, Kind: kv.AlarmNoSpace}}
 	list[1].Status.Storage = kv.StorageStatus{
-		Bytes: 123 << 30, FreeBytes: 200 << 20, ReserveBytes: 256 << 20, Slow: true,
+		Bytes: 123 << 30, FreeBytes: 200 << 20, ReserveBytes: 256 << 20,
+	}
+	list[1].Status.Findings = []kv.Finding{
+		{Kind: "disk_slow", Node: 2, Cause: "the disk of n2 is slow"},
 	}
 	list[0].Status.Storage.NoRoomFor = []kv.ShardID{1, 77} // there is no shard 77 any more
 	list[0].Status.Shards[0].Replicas[1].Lag = 1_234_567
@@ -242,7 +245,7 @@ func TestStatusFitsATerminal(t *testing.T) {
 
 // TestANodeThatWaitsForAnotherCluster does not keep the others from being shown.
 func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
-	answers := append(views()[:2], overview.Answer{Endpoint: "c:1", Status: kv.Status{
+	answers := append(views()[:2], kv.StatusAnswer{Endpoint: "c:1", Status: kv.Status{
 		Cluster: 8, Node: 3, Name: "n3", Waiting: "n1, n2 to start",
 	}})
 	answers = survey.WithoutStrangers(answers, len(answers))
@@ -264,9 +267,9 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 }
 
 func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
-	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
+	stranger := kv.StatusAnswer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
 	found := survey.WithoutStrangers(append(views()[:2], stranger), 1)
-	if found[1].Err != nil || !errors.Is(found[2].Err, overview.ErrOtherCluster) {
+	if found[1].Err != nil || !errors.Is(found[2].Err, verdict.ErrOtherCluster) {
 		t.Errorf("%+v", found)
 	}
 }

@@ -1,10 +1,6 @@
 package health
 
-import (
-	"slices"
-
-	"github.com/miruvor/miruvor/internal/kv"
-)
+import "github.com/miruvor/miruvor/internal/kv"
 
 // rules lists each rule with the kinds that it finds.
 var rules = []struct {
@@ -45,20 +41,6 @@ func Kinds() (kinds []kv.FindingKind) {
 		kinds = append(kinds, rule.kinds...)
 	}
 	return kinds
-}
-
-// Merge joins the findings in the statuses of several nodes. A node that has given its status is
-// not down, whatever the others last saw.
-func Merge(answers []kv.StatusAnswer) (found Findings) {
-	answered := map[kv.NodeID]bool{}
-	for i := range answers {
-		if a := &answers[i]; a.Err == nil {
-			answered[a.Node], found = true, append(found, a.Status.Findings...)
-		}
-	}
-	return slices.DeleteFunc(found, func(f kv.Finding) bool {
-		return (f.Kind == NodeDown || f.Kind == NodeFailed) && answered[f.Node]
-	}).withoutSymptoms().sorted()
 }
 
 // QuotesError reports whether the causes of a kind end with a colon and an error, which may name

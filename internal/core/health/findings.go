@@ -28,6 +28,19 @@ func (fs Findings) CountsForQuorum(node kv.NodeID, shard kv.ShardID) bool {
 	})
 }
 
+// HasFailed reports whether no shard can rely on a node.
+func (fs Findings) HasFailed(node kv.NodeID) bool {
+	return fs.any(node, func(f kv.Finding) bool {
+		return f.Severity == kv.SeverityFailed && f.Shard == nil && f.Peer == 0
+	})
+}
+
+// Stalls reports whether a node answers, but stores no puts now. A node with another fault, such as
+// a damaged file, may store them for a while yet.
+func (fs Findings) Stalls(node kv.NodeID) bool {
+	return fs.Has(node, DiskHung) || fs.Has(node, WorkerStuck) || fs.Has(node, DiskFull)
+}
+
 // Linked returns the nodes without one end of each link between them that has failed. The rest
 // need no relay.
 func (fs Findings) Linked(nodes []kv.NodeID) []kv.NodeID {

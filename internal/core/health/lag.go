@@ -33,11 +33,8 @@ func (fs Findings) Lags(node kv.NodeID, shard kv.ShardID) bool {
 
 // withoutExplainedLag drops the lag of nodes that have failed for a known cause.
 func (fs Findings) withoutExplainedLag() (rest Findings) {
-	isFailure := func(f kv.Finding) bool {
-		return f.Severity == kv.SeverityFailed && f.Shard == nil && f.Peer == 0
-	}
 	for _, f := range fs {
-		if f.Kind != ReplicaLags || !fs.any(f.Node, isFailure) {
+		if f.Kind != ReplicaLags || !fs.HasFailed(f.Node) {
 			rest = append(rest, f)
 		}
 	}

@@ -105,7 +105,7 @@ func findFaultyLinks(c *Cluster) (found Findings) {
 }
 
 // networkKinds are the findings that one fault of the network may cause, the most telling last.
-var networkKinds = []kv.FindingKind{LinkUnstable, LinkBroken, NodeSilent, LinkMTU}
+var networkKinds = []kv.FindingKind{LinkUnstable, LinkBroken, NodeCutOff, NodeSilent, LinkMTU}
 
 // withoutSymptoms leaves one finding of a node's network, and none of its single links.
 func (fs Findings) withoutSymptoms() Findings {

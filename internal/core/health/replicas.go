@@ -71,7 +71,7 @@ func findUnsoundData(c *Cluster) (found Findings) {
 		}
 		if data.Damage != "" {
 			found = append(found, kv.Finding{
-				Kind: FileDamaged, Node: r.Node, Severity: kv.SeverityDegraded,
+				Kind: FileDamaged, Node: r.Node, Severity: kv.SeverityFailed,
 				Cause: r.Name + " has a damaged file: " + data.Damage,
 				Remedy: "It fails when it needs that data, or at its next start. Check its disk, " +
 					"stop it, and run miruvor rebuild. If most nodes have such a file, stop " +

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -114,19 +115,13 @@ func (r *Readiness) dueShards(here map[kv.ShardID]*kv.ShardStatus) (due []kv.Sha
 	return due
 }
 
-// silentMajority reports whether a majority of voters is silent, so that their leader,
-// which made the list, can't commit.
+// silentMajority reports whether so many voters are silent that their leader, which made the list,
+// can't commit.
 func silentMajority(replicas []kv.ReplicaStatus) bool {
-	voters, well := 0, 0
-	for _, r := range replicas {
-		if !r.Learner {
-			voters++
-		}
-		if !r.Learner && !r.Silent {
-			well++
-		}
-	}
-	return voters > 0 && well < voters/2+1
+	isLearner := func(r kv.ReplicaStatus) bool { return r.Learner }
+	answers := func(r kv.ReplicaStatus) bool { return !r.Silent }
+	voters := slices.DeleteFunc(slices.Clone(replicas), isLearner)
+	return len(voters) > 0 && !verdict.HasMajority(voters, answers)
 }
 
 // shardsNamedMax is the maximum number of shards that a message names.

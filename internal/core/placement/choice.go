@@ -159,19 +159,19 @@ func (c *choice) heirs(s *Shard, leaving kv.NodeID) []kv.NodeID {
 
 // refuse returns why none of the candidates can take a node's replica.
 func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
-	if down := c.reports.downOf(candidates); len(down) > 0 {
+	if down := c.reports.DownOf(candidates); len(down) > 0 {
 		return kv.Invalid("%s can't hand over shard %d while %s, which could take it, is down: "+
 			"start or remove %[3]s first", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(down[0]))
 	}
 	return kv.Because(kv.ErrNoSpace, "%s can't hand over shard %d: there is no room for it on %s",
-		c.m.NameOf(id), uint32(s.ID), c.m.namesOf(candidates))
+		c.m.NameOf(id), uint32(s.ID), c.m.NamesOf(candidates))
 }
 
 // checkRest checks that the leader of a shard will be able to remove a node's replica: the
 // other nodes all get a vote, and most of them run.
 func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
 	answers := func(id kv.NodeID) bool {
-		return c.reports.works(id, s.ID) && !slices.Contains(c.reports.hanging, id)
+		return c.reports.Works(id, s.ID) && !slices.Contains(c.reports.hanging, id)
 	}
 	down, st := slices.DeleteFunc(slices.Clone(s.Nodes), answers), c.reports.leaders[s.ID]
 	for _, other := range down {

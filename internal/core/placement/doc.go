@@ -19,7 +19,7 @@
 // shard's log stores. The leader of each shard follows it: it adds replicas as
 // learners, promotes them once they have caught up, and only then removes replicas that
 // the map no longer assigns. A removed replica is not notified; it asks when it has had
-// no leader for a while. Assess says when that is over, and a node may be switched off.
+// no leader for a while. Package verdict says when a node may be switched off.
 //
 // A split takes these steps:
 //

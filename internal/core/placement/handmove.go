@@ -134,8 +134,8 @@ func (r *Reports) votersOf(s *Shard) (nodes []kv.NodeID) {
 
 // whereIs says where the replicas of a shard are now, and where the map wants them if that differs.
 func (m *Map) whereIs(s *Shard, r *Reports) string {
-	now := m.namesOf(slices.Sorted(slices.Values(r.votersOf(s))))
-	switch planned := m.namesOf(slices.Sorted(slices.Values(s.Nodes))); now {
+	now := m.NamesOf(slices.Sorted(slices.Values(r.votersOf(s))))
+	switch planned := m.NamesOf(slices.Sorted(slices.Values(s.Nodes))); now {
 	case "":
 		return "has no leader, and should be on " + planned
 	case planned:
@@ -153,7 +153,7 @@ func (m *Map) adviseOnSilent(s *Shard, r *Reports) string {
 	if len(silent) == 0 {
 		return ""
 	}
-	return ". That waits for " + m.namesOf(silent) + " to be started, drained or removed"
+	return ". That waits for " + m.NamesOf(silent) + " to be started, drained or removed"
 }
 
 // isReceiving reports whether a node is getting a replica.
@@ -187,7 +187,7 @@ func (m *Map) zoneWarning(s *Shard, mv Move, r *Reports) string {
 		return ""
 	}
 	return fmt.Sprintf("%s is in the zone %s, as %s: if the zone fails, shard %d loses %d copies",
-		m.NameOf(mv.To), zone, m.namesOf(after), uint32(s.ID), len(after)+1)
+		m.NameOf(mv.To), zone, m.NamesOf(after), uint32(s.ID), len(after)+1)
 }
 
 // NameOf returns what messages call a node, also one that the map does not have.
@@ -198,7 +198,8 @@ func (m *Map) NameOf(id kv.NodeID) string {
 	return kv.NodeName(id, "")
 }
 
-func (m *Map) namesOf(ids []kv.NodeID) string {
+// NamesOf lists the names of some nodes for a message.
+func (m *Map) NamesOf(ids []kv.NodeID) string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
 		names[i] = m.NameOf(id)

@@ -34,8 +34,7 @@ func (m *Map) StandbysOf(s *Shard) (nodes []kv.NodeID) {
 }
 
 // Promote returns the map in which a learner is a voting member, of the shards of which it has
-// standbys. It returns kv.ErrConflict until these have caught up. It returns m itself if the node
-// is about to vote anyway, as after a call that has timed out.
+// standbys. It returns kv.ErrConflict until these have caught up.
 func (m *Map) Promote(id kv.NodeID, r *Reports) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
@@ -46,8 +45,6 @@ func (m *Map) Promote(id kv.NodeID, r *Reports) (Map, error) {
 		return Map{}, kv.Because(kv.ErrConflict, "%s does not answer", m.NameOf(id))
 	case n.State == NodeLeaving || n.State == NodeDrained:
 		return Map{}, kv.Because(kv.ErrConflict, "%s is %s", m.NameOf(id), n.State)
-	case n.State == NodeMember && Assess(m, r).Votes(id) != nil:
-		return *m, nil
 	case n.State == NodeMember:
 		return Map{}, kv.Invalid("%s is no learner", m.NameOf(id))
 	}
@@ -63,7 +60,7 @@ func (m *Map) Promote(id kv.NodeID, r *Reports) (Map, error) {
 	})
 	if len(behind) > 0 {
 		return Map{}, kv.Because(kv.ErrConflict, "%s has not caught up with %s", m.NameOf(id),
-			m.nameShards(behind...))
+			m.NameShards(behind...))
 	}
 	return next, next.Validate()
 }

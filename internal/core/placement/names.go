@@ -58,6 +58,7 @@ func NameTenants(names []string, most int) string {
 // shardsNamedMax is the maximum number of shards that an error names.
 const shardsNamedMax = 6
 
-func (m *Map) nameShards(shards ...kv.ShardID) string {
+// NameShards names the first few of some shards for an error.
+func (m *Map) NameShards(shards ...kv.ShardID) string {
 	return NameShards(shards, shardsNamedMax, m.TenantName)
 }

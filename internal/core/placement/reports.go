@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 
 // Reports has the nodes' status answers from one time.
 type Reports struct {
+	answers []kv.StatusAnswer
 	// answered has the nodes that answered, reached also those to which one of them is
 	// connected.
 	answered map[kv.NodeID]*kv.Status
@@ -34,11 +36,17 @@ type Reports struct {
 // NewReports returns the reports in the nodes' answers, which must not change
 // afterwards.
 func NewReports(answers []kv.StatusAnswer) *Reports {
+	answers = slices.Clone(answers)
+	for i := range answers { // who asks an address learns the node only from its answer
+		a := &answers[i]
+		a.Node = cmp.Or(a.Status.Node, a.Node)
+		a.Status.Node = a.Node
+	}
 	r := &Reports{
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
 		traffic: map[kv.ShardID]kv.Traffic{}, holders: map[kv.ShardID][]kv.NodeID{},
-		found: health.Merge(answers),
+		answers: answers, found: health.Merge(answers),
 	}
 	var nodes []kv.NodeStatus
 	for i := range answers {
@@ -79,6 +87,29 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	return r
 }
 
+// Answers returns the answers of all nodes, also those that are errors.
+func (r *Reports) Answers() []kv.StatusAnswer { return r.answers }
+
+// Faults returns the findings of all nodes that have answered.
+func (r *Reports) Faults() health.Findings { return r.found }
+
+// StatusOf returns the status of a node, nil if it has not answered.
+func (r *Reports) StatusOf(node kv.NodeID) *kv.Status { return r.answered[node] }
+
+// Reaches reports whether a node has answered, or is connected to one that has.
+func (r *Reports) Reaches(node kv.NodeID) bool { return r.reached[node] }
+
+// Led returns the status of a shard as its leader reports it, nil if no leader has answered.
+func (r *Reports) Led(shard kv.ShardID) *kv.ShardStatus { return r.leaders[shard] }
+
+// ReplicaOn returns what a node reports of its replica of a shard, nil if it reports none.
+func (r *Reports) ReplicaOn(node kv.NodeID, shard kv.ShardID) *kv.ShardStatus {
+	if st := r.answered[node]; st != nil {
+		return st.Shard(shard)
+	}
+	return nil
+}
+
 // cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
 func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
@@ -110,8 +141,8 @@ func (r *Reports) isFit(node kv.NodeID) bool {
 	return st != nil && !st.Storage.Slow && r.found.MayLead(node)
 }
 
-// works reports whether a node runs, and no finding speaks against its replica of a shard.
-func (r *Reports) works(node kv.NodeID, shard kv.ShardID) bool {
+// Works reports whether a node runs, and no finding speaks against its replica of a shard.
+func (r *Reports) Works(node kv.NodeID, shard kv.ShardID) bool {
 	return r.reached[node] && r.found.CountsForQuorum(node, shard)
 }
 
@@ -123,7 +154,7 @@ func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s) }
 func (r *Reports) isSettledBut(s *Shard, nodes ...kv.NodeID) bool {
 	isSilent := func(rep kv.ReplicaStatus) bool {
 		// A new leader takes a while to find a replica silent.
-		return (rep.Silent || !r.works(rep.Node, s.ID)) && !slices.Contains(nodes, rep.Node)
+		return (rep.Silent || !r.Works(rep.Node, s.ID)) && !slices.Contains(nodes, rep.Node)
 	}
 	return r.isPlaced(s) && !slices.ContainsFunc(r.leaders[s.ID].Replicas, isSilent)
 }
@@ -182,8 +213,8 @@ func (r *Reports) areMeasured() bool {
 	return true
 }
 
-// downOf returns those of the nodes that nobody reaches.
-func (r *Reports) downOf(nodes []kv.NodeID) []kv.NodeID {
+// DownOf returns those of the nodes that nobody reaches.
+func (r *Reports) DownOf(nodes []kv.NodeID) []kv.NodeID {
 	return slices.DeleteFunc(slices.Clone(nodes), func(id kv.NodeID) bool { return r.reached[id] })
 }
 
@@ -193,7 +224,7 @@ func (r *Reports) lacksMajority(s *Shard) bool {
 	if nodes == nil {
 		nodes = s.Nodes
 	}
-	return r.leaders[s.ID] == nil && 2*len(r.downOf(nodes)) >= len(nodes)
+	return r.leaders[s.ID] == nil && 2*len(r.DownOf(nodes)) >= len(nodes)
 }
 
 // sizeOf returns the bytes of a shard. If they are unknown, it takes the average size of the

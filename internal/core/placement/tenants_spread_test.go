@@ -115,7 +115,7 @@ func TestLostMapReusesNoTenant(t *testing.T) {
 	old := w.m
 	w.addTenants(1)
 	next, err := old.AddTenant("new", 0, w.told(), nil)
-	got := next.nameShards(1, kv.FirstTenant, kv.FirstTenant+1)
+	got := next.NameShards(1, kv.FirstTenant, kv.FirstTenant+1)
 	if err != nil || got != "shard 1 and tenants recovered-1000001, new" {
 		t.Errorf("%s, %v", got, err)
 	}

@@ -14,7 +14,7 @@ import (
 func TestNodeThatWasDeclaredLost(t *testing.T) {
 	for _, leaving := range []bool{false, true} {
 		a := threeNodes()
-		a[2] = overview.Answer{Node: 3, Err: errors.New("no answer")}
+		a[2] = kv.StatusAnswer{Node: 3, Err: errors.New("no answer")}
 		for i := range a[:2] {
 			a[i].Status.Nodes[2].Connected, a[i].Status.Nodes[2].Leaving = false, leaving
 			a[i].Status.Shards[1].Leader, a[i].Status.Shards[1].Replicas = 0, nil

@@ -1,9 +1,8 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
+	"math"
 	"strings"
 	"time"
 
@@ -11,59 +10,61 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// MergeFollow merges what two nodes know of following. Only one of them copies, and any may have a
-// problem with the source.
-func MergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
-	if a == nil || b == nil {
-		return cmp.Or(a, b)
+// VerdictText says whether a follower could be promoted, and with what loss. o may be nil.
+func VerdictText(o *kv.Verdict) string {
+	if o == nil {
+		return ""
 	}
-	m := *a
-	if len(b.Strays) > len(a.Strays) {
-		m.Strays = b.Strays
+	text := "possible now"
+	if !o.Promotable {
+		text = "not possible (" + strings.Join(o.Obstacles, "; ") + ")"
 	}
-	m.Revision = max(a.Revision, b.Revision)
-	m.SourceRevision = max(a.SourceRevision, b.SourceRevision)
-	m.CopiedBytes, m.TotalBytes = max(a.CopiedBytes, b.CopiedBytes), max(a.TotalBytes, b.TotalBytes)
-	m.LagSeconds, m.Problem = max(a.LagSeconds, b.LagSeconds), cmp.Or(a.Problem, b.Problem)
-	m.Kept = slices.Concat(a.Kept, b.Kept)
-	m.SourceRenewals = max(a.SourceRenewals, b.SourceRenewals)
-	if a.State == b.State && (a.Verdict == nil || b.Verdict != nil && a.Verdict.Promotable) {
-		m.Verdict = b.Verdict
+	switch {
+	case !o.Forceable:
+		return text + ", nor with --force"
+	case o.Loss == nil:
+		return text + "; what --force would lose is unknown"
 	}
-	if a.SourceFence == "" || b.SourceFence == kv.SourceWritable {
-		m.SourceFence = b.SourceFence
+	text += fmt.Sprintf("; --force would lose at most the last %v",
+		time.Duration(math.Ceil(o.Loss.Seconds))*time.Second)
+	if o.Loss.Revisions > 0 {
+		text += fmt.Sprintf(" (%d or more revisions)", o.Loss.Revisions)
 	}
-	return &m
+	return text
 }
 
-func (t *View) diagnoseFollow() {
-	f := t.Follow
-	if f == nil {
-		return
+var fenceTexts = map[kv.SourceFence]string{
+	kv.SourceFenced:    "the old source is fenced",
+	kv.SourceWasFenced: "the old source does not answer or denies access, and was last seen fenced",
+	kv.SourceUnknown:   "the old source does not answer, and may take writes",
+	kv.SourceDenied:    "the old source runs and may take writes, but refuses the credentials",
+	kv.SourceWritable:  "the old source takes writes again",
+	kv.SourceFollows:   "the old source has become a standby",
+	kv.SourceGone:      "the old source is gone, and no longer watched",
+}
+
+// FenceText says whether the source takes writes, or returns "" if nothing may have fenced it.
+func FenceText(f *kv.FollowStatus) string {
+	switch {
+	case f.SourceFence == kv.SourceUnknown && f.State != kv.Primary:
+		return "the source may be fenced"
+	case f.SourceRenewals > 0:
+		return fmt.Sprintf("%s, but clients renew %d of its leases", fenceTexts[f.SourceFence],
+			f.SourceRenewals)
 	}
-	if f.State == kv.Fenced {
-		if f.Problem != "" { // it has --follow already
-			t.report("the cluster is fenced, and does not follow: %s", f.Problem)
-			return
+	return fenceTexts[f.SourceFence]
+}
+
+// PromotionFields returns the names and texts of what a status says about a promotion.
+func PromotionFields(f *kv.FollowStatus) (fields [][2]string) {
+	for _, field := range [][2]string{
+		{"promotion", VerdictText(f.Verdict)}, {"called off", f.CalledOff}, {"fence", FenceText(f)},
+	} {
+		if field[1] != "" {
+			fields = append(fields, field)
 		}
-		t.report("the cluster is fenced: a follower of it was promoted")
-		t.advise("Point clients to that cluster. To make this one its standby, start it with " +
-			"--follow.")
 	}
-	for _, stray := range f.Strays {
-		t.report("an endpoint of the source is not used: %s", stray)
-	}
-	if len(f.Strays) > 0 && f.Problem == "" { // the problem has the advice for a whole source
-		t.advise("Repair that member of the source, or remove it from --follow.")
-	}
-	if f.Problem != "" && f.State == kv.Primary {
-		t.report("%s", f.Problem)
-	} else if f.Problem != "" {
-		t.report("following is interrupted: %s", f.Problem)
-		t.advise("Check the source, and --follow on every node. If the source is lost, see " +
-			"miruvor promote --help.")
-	}
-	t.diagnosePromotion(f)
+	return fields
 }
 
 // FollowText returns lines about the source and saved keys, or "" if the cluster has neither.
@@ -108,4 +109,21 @@ func SourceText(f *kv.FollowStatus) string {
 			0)))
 	}
 	return text
+}
+
+// StandbysText returns a line for each standby.
+func (t *View) StandbysText() string {
+	var text strings.Builder
+	for _, s := range t.Standbys {
+		fmt.Fprintf(&text, "standby %v at %s: ", s.Cluster, s.Address)
+		switch lag := time.Duration(s.LagSeconds*1000) * time.Millisecond; {
+		case s.Silent:
+			fmt.Fprintf(&text, "silent for %v\n", time.Duration(s.AgeSeconds)*time.Second)
+		case s.Promotable:
+			fmt.Fprintf(&text, "%s, lag %v, could be promoted\n", s.State, lag)
+		default:
+			fmt.Fprintf(&text, "%s, can't be promoted now; see its status\n", s.State)
+		}
+	}
+	return text.String()
 }

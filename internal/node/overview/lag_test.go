@@ -10,16 +10,16 @@ import (
 // A new leader takes its whole log for the lag of a replica that has not answered it yet.
 func TestLagThatTheLeaderDoesNotKnow(t *testing.T) {
 	for name, test := range map[string]struct {
-		do   func(a []overview.Answer) []overview.Answer
+		do   func(a []kv.StatusAnswer) []kv.StatusAnswer
 		want uint64
 	}{
-		"the node is down":  {func(a []overview.Answer) []overview.Answer { return a[:2] }, 0},
-		"the node tells it": {func(a []overview.Answer) []overview.Answer { return a }, 3},
-		"the node has no copy": {func(a []overview.Answer) []overview.Answer {
+		"the node is down":  {func(a []kv.StatusAnswer) []kv.StatusAnswer { return a[:2] }, 0},
+		"the node tells it": {func(a []kv.StatusAnswer) []kv.StatusAnswer { return a }, 3},
+		"the node has no copy": {func(a []kv.StatusAnswer) []kv.StatusAnswer {
 			a[2].Status.Shards = a[2].Status.Shards[:1]
 			return a
 		}, 5000},
-		"the leader knows it": {func(a []overview.Answer) []overview.Answer {
+		"the leader knows it": {func(a []kv.StatusAnswer) []kv.StatusAnswer {
 			a[0].Status.Shards[1].Replicas[2] = kv.ReplicaStatus{Node: 3, Match: 4000, Lag: 1000}
 			return a[:2]
 		}, 1000},

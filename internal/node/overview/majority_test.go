@@ -11,7 +11,7 @@ import (
 
 // twoOfFiveDown returns the answers of threeNodes, in a cluster whose n4 and n5 are down.
 // Only n3 has a copy of shard 1. Its other voters are n4 and n5.
-func twoOfFiveDown(down kv.NodeStatus) []overview.Answer {
+func twoOfFiveDown(down kv.NodeStatus) []kv.StatusAnswer {
 	a := threeNodes()
 	for i := range a {
 		for down.ID = 4; down.ID <= 5; down.ID++ {

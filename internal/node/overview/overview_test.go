@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // threeNodes returns the answers of three nodes with one shard of keys.
-func threeNodes() []overview.Answer {
-	var answers []overview.Answer
+func threeNodes() []kv.StatusAnswer {
+	var answers []kv.StatusAnswer
 	for self := kv.NodeID(1); self <= 3; self++ {
 		status := kv.Status{
 			Cluster: 7, Node: self, Name: self.String(), Revision: 5, Ready: true,
@@ -32,7 +33,7 @@ func threeNodes() []overview.Answer {
 			}
 			status.Shards = append(status.Shards, shard)
 		}
-		answers = append(answers, overview.Answer{Node: self, Status: status})
+		answers = append(answers, kv.StatusAnswer{Node: self, Status: status})
 	}
 	return answers
 }
@@ -40,42 +41,42 @@ func threeNodes() []overview.Answer {
 func TestMerge(t *testing.T) {
 	refused := errors.New("no answer")
 	for name, test := range map[string]struct {
-		do func(a []overview.Answer)
+		do func(a []kv.StatusAnswer)
 		// want must be in the trouble and the advice, both empty for no problem.
 		want, advice string
 		serves       bool
 	}{
-		"all is well": {func([]overview.Answer) {}, "", "", true},
-		"a node hangs": {func(a []overview.Answer) {
-			a[2] = overview.Answer{Node: 3, Err: refused}
+		"all is well": {func([]kv.StatusAnswer) {}, "", "", true},
+		"a node hangs": {func(a []kv.StatusAnswer) {
+			a[2] = kv.StatusAnswer{Node: 3, Err: refused}
 		}, "n3 can't be asked from here, but other nodes are connected", "restart it", true},
-		"a node is down": {func(a []overview.Answer) {
-			a[2] = overview.Answer{Node: 3, Err: refused}
+		"a node is down": {func(a []kv.StatusAnswer) {
+			a[2] = kv.StatusAnswer{Node: 3, Err: refused}
 			a[0].Status.Nodes[2].Connected, a[1].Status.Nodes[2].Connected = false, false
 		}, "n3 is down: no answer", "Start it", true},
-		"a shard has no leader": {func(a []overview.Answer) {
+		"a shard has no leader": {func(a []kv.StatusAnswer) {
 			for i := range a {
 				a[i].Status.Shards[1].Leader, a[i].Status.Shards[1].Replicas = 0, nil
 			}
 		}, "shard 1 can't be read or written", "An election takes", false},
-		"backups fail": {func(a []overview.Answer) {
+		"backups fail": {func(a []kv.StatusAnswer) {
 			last := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 			a[0].Status.Backups = &kv.BackupStatus{
 				EverySeconds: 3600, Time: &last, Late: true, Problem: "no bucket",
 			}
 			a[1].Status.Backups = &kv.BackupStatus{EverySeconds: 3600, Late: true}
 		}, "the last backup is of 2026-03-04 05:06 UTC: no bucket", "every 1h0m0s", true},
-		"a backup has failed once": {func(a []overview.Answer) {
+		"a backup has failed once": {func(a []kv.StatusAnswer) {
 			var last time.Time
 			a[0].Status.Backups = &kv.BackupStatus{EverySeconds: 3600, Time: &last, Problem: "x"}
 		}, "", "", true},
-		"the first backup has failed": {func(a []overview.Answer) {
+		"the first backup has failed": {func(a []kv.StatusAnswer) {
 			a[2].Status.Backups = &kv.BackupStatus{To: "s3://b/", Problem: "no keys"}
 		}, "there is no backup in s3://b/: no keys", "", true},
-		"a disk is full": {func(a []overview.Answer) {
+		"a disk is full": {func(a []kv.StatusAnswer) {
 			a[1].Status.Alarms = []kv.Alarm{{Node: 2, Kind: kv.AlarmNoSpace}}
 		}, "n2 had no space left, so its shards refuse puts: make room", "", false},
-		"a node leaves": {func(a []overview.Answer) {
+		"a node leaves": {func(a []kv.StatusAnswer) {
 			a[0].Status.Nodes[2].Leaving = true
 			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
 				ID: 4, Name: "n4", Connected: true,
@@ -84,8 +85,8 @@ func TestMerge(t *testing.T) {
 				kv.ReplicaStatus{ID: 4, Node: 4, Learner: true})
 		}, "n3 is leaving the cluster, so do not stop it yet: it still has shards 0, 1; " +
 			"copies are being made on n4", "stops by itself", true},
-		"a node that is down leaves": {func(a []overview.Answer) {
-			a[2] = overview.Answer{Node: 3, Err: refused}
+		"a node that is down leaves": {func(a []kv.StatusAnswer) {
+			a[2] = kv.StatusAnswer{Node: 3, Err: refused}
 			a[0].Status.Nodes[2].Connected, a[1].Status.Nodes[2].Connected = false, false
 			a[0].Status.Nodes[2].Leaving = true
 		}, "n3 is down, and is leaving the cluster: it still has shards 0, 1", "", true},
@@ -122,7 +123,7 @@ func TestBackupOfTheFuture(t *testing.T) {
 
 // TestAdviceWithoutMajority: what to do depends on why a majority is missing.
 func TestAdviceWithoutMajority(t *testing.T) {
-	want := func(answers []overview.Answer, trouble, advice string) {
+	want := func(answers []kv.StatusAnswer, trouble, advice string) {
 		t.Helper()
 		view := overview.Merge(answers)
 		if view.Serves || !strings.HasPrefix(view.Troubles[0], trouble) ||
@@ -193,7 +194,7 @@ func TestCopiesWithoutALeader(t *testing.T) {
 			s.Leader, s.Nodes = test.leader, []kv.NodeID{1, 2, 3}
 		}
 		view := overview.Merge(a)
-		want := []overview.Replica{
+		want := []verdict.Replica{
 			{Node: 3, NodeName: "n3"},
 			{Node: 1, NodeName: "n1", Silent: test.silent},
 			{Node: 2, NodeName: "n2", Silent: test.silent},
@@ -257,7 +258,7 @@ func TestNodeThatOthersHaveMetIsDown(t *testing.T) {
 		n4 := kv.NodeStatus{ID: 4, Name: "n4", Contact: kv.Contact{Unmet: i == 0}}
 		a[i].Status.Nodes = append(a[i].Status.Nodes, n4)
 	}
-	if got := overview.Merge(a).Nodes[3].Condition; got != overview.StateDown {
+	if got := overview.Merge(a).Nodes[3].Condition; got != verdict.StateDown {
 		t.Errorf("n4 is %s", got)
 	}
 }
@@ -272,7 +273,7 @@ func TestNodeThatHasRunIsDown(t *testing.T) {
 		if !declared {
 			a[0].Status.Shards[0].Replicas[2].Node = 4
 		}
-		if got := overview.Merge(a).Nodes[3].Condition; got != overview.StateDown {
+		if got := overview.Merge(a).Nodes[3].Condition; got != verdict.StateDown {
 			t.Errorf("declared as lost: %v; n4 is %s", declared, got)
 		}
 	}
@@ -299,7 +300,7 @@ func TestNodeThatIsNotStartedDoesNotCount(t *testing.T) {
 		s.Replicas = s.Replicas[:2]
 	}
 	view := overview.Merge(a)
-	if view.Nodes[2].Condition != overview.StateNotStarted || len(view.Troubles) != 1 ||
+	if view.Nodes[2].Condition != verdict.StateNotStarted || len(view.Troubles) != 1 ||
 		len(view.Warnings) != 1 {
 		t.Errorf("%+v, %q, %q", view.Nodes[2], view.Troubles, view.Warnings)
 	}
@@ -390,7 +391,7 @@ func TestLeaderIsNotBehindItself(t *testing.T) {
 }
 
 func TestDrainOfTheLastNodeOfAZone(t *testing.T) {
-	answers := append(threeNodes(), overview.Answer{Node: 4, Status: kv.Status{
+	answers := append(threeNodes(), kv.StatusAnswer{Node: 4, Status: kv.Status{
 		Node: 4, Name: "n4", Ready: true,
 		Nodes: []kv.NodeStatus{{ID: 4, Name: "n4", Drained: true}},
 	}})
@@ -428,7 +429,7 @@ func TestMajorityInOneZone(t *testing.T) {
 		for i, zone := range zones {
 			if id := kv.NodeID(i + 1); i >= 3 {
 				status := kv.Status{Node: id, Name: id.String(), Ready: true}
-				answers = append(answers, overview.Answer{Node: id, Status: status})
+				answers = append(answers, kv.StatusAnswer{Node: id, Status: status})
 			}
 			answers[i].Status.Zone = string(zone)
 		}

@@ -20,10 +20,21 @@ func TestPromotionTroubles(t *testing.T) {
 		"[] []":                              {State: kv.Primary, SourceFence: kv.SourceWasFenced},
 	} {
 		sound := kv.FollowStatus{State: f.State, Verdict: &kv.Verdict{Promotable: true}}
-		v := View{Follow: MergeFollow(&sound, &f)}
-		v.diagnoseFollow()
+		v := viewOf(kv.Status{Follow: &sound}, kv.Status{Follow: &f})
 		if got := fmt.Sprint(v.Troubles, v.Warnings); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+}
+
+// viewOf returns the view of a sound cluster of one node, which has answered with each status.
+func viewOf(statuses ...kv.Status) View {
+	var answers []kv.StatusAnswer
+	own := []kv.ReplicaStatus{{Node: 1}}
+	for _, st := range statuses {
+		st.Node, st.Ready = 1, true
+		st.Shards = []kv.ShardStatus{{Leader: 1, Replicas: own}, {ID: 1, Leader: 1, Replicas: own}}
+		answers = append(answers, kv.StatusAnswer{Status: st})
+	}
+	return Merge(answers)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
@@ -21,14 +22,14 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 			ShardPlan: kv.ShardPlan{Nodes: []kv.NodeID{1, 3}},
 		},
 		"it still has shard 1": {Replicas: replicas{{Node: 1}, {Node: 2}}},
-		overview.NoPlaces:      {End: []byte("m"), Replicas: replicas{{Node: 1}}},
+		verdict.NoPlaces:       {End: []byte("m"), Replicas: replicas{{Node: 1}}},
 		"it has no shards any more, but shard 1 is finishing a merge; n3 does not answer": {
 			Replicas:  replicas{{Node: 1}, {Node: 3, Learner: true}},
 			ShardPlan: kv.ShardPlan{Takes: 2},
 		},
 	} {
 		answers := threeNodes()
-		answers[2] = overview.Answer{Node: 3, Err: errors.New("no answer")}
+		answers[2] = kv.StatusAnswer{Node: 3, Err: errors.New("no answer")}
 		for i := range answers[:2] {
 			st := &answers[i].Status
 			st.Nodes[1].Leaving, st.Nodes[2].Connected, st.Shards = true, false, nil
@@ -44,14 +45,14 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 }
 
 func TestSeveralAbsentNodesAreNamed(t *testing.T) {
-	if got := overview.NameAbsent([]string{"n2", "n3"}); got != "n2, n3 do not answer" {
+	if got := verdict.NameAbsent([]string{"n2", "n3"}); got != "n2, n3 do not answer" {
 		t.Error(got)
 	}
 }
 
 func TestOpenMergeIsNamed(t *testing.T) {
 	answers := threeNodes()
-	answers[2] = overview.Answer{Node: 3, Err: errors.New("no answer")}
+	answers[2] = kv.StatusAnswer{Node: 3, Err: errors.New("no answer")}
 	for _, a := range answers[:2] {
 		a.Status.Shards[1].Takes = 7
 	}
@@ -63,7 +64,7 @@ func TestOpenMergeIsNamed(t *testing.T) {
 
 // JSON would have null for nil.
 func TestShardsAreAListBeforeAnyIsKnown(t *testing.T) {
-	if view := overview.Merge([]overview.Answer{{Status: kv.Status{Node: 1}}}); view.Shards == nil {
+	if view := overview.Merge([]kv.StatusAnswer{{Status: kv.Status{Node: 1}}}); view.Shards == nil {
 		t.Error("the shards are nil")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -282,13 +283,7 @@ func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 }
 
 func (o *orphanage) lacksMajority(nodes []kv.NodeID) bool {
-	left := 0
-	for _, id := range nodes {
-		if o.isLeft(id) {
-			left++
-		}
-	}
-	return left <= len(nodes)/2
+	return !verdict.HasMajority(nodes, o.isLeft)
 }
 
 func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -55,18 +56,18 @@ func (s *start) hasQuorum(ctx context.Context, own *datadir.Description, c repai
 	wait := cmp.Or(s.quorumWait, s.cfg.Timers.Duration(quorumWait))
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	missing := slices.DeleteFunc(c.Nodes, func(n placement.Node) bool {
-		return n.ID == own.Node || n.Name == "" || n.State != placement.NodeMember
+	voters := slices.DeleteFunc(c.Nodes, func(n placement.Node) bool {
+		return n.ID != own.Node && (n.Name == "" || n.State != placement.NodeMember)
 	})
-	answers := func(n placement.Node) bool {
-		r := s.report(ctx, n.Peer)
-		return r.Cluster == own.Cluster && r.Founding.Exists()
+	answered := map[kv.NodeID]bool{own.Node: true}
+	hasAnswered := func(n placement.Node) bool {
+		if !answered[n.ID] {
+			r := s.report(ctx, n.Peer)
+			answered[n.ID] = r.Cluster == own.Cluster && r.Founding.Exists()
+		}
+		return answered[n.ID]
 	}
-	voters := len(missing) + 1
-	return repeat(ctx, func() bool {
-		missing = slices.DeleteFunc(missing, answers)
-		return 2*len(missing) < voters
-	})
+	return repeat(ctx, func() bool { return verdict.HasMajority(voters, hasAnswered) })
 }
 
 // forceUnfounded repeats a takeover whose other members have never come, alone.

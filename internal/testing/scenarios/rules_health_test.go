@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -172,7 +173,7 @@ func (st *cluster) expectNamed(sick *node, kind kv.FindingKind) {
 // expectSurvival stops as many healthy nodes as may fail, and expects a write.
 func (st *cluster) expectSurvival(rng *rand.Rand, sick *node, kind kv.FindingKind) {
 	others, most := st.others(sick), len(st.nodes)/2
-	survives := placement.Assess(others[0].Map(), placement.NewReports(st.statuses())).Survives()
+	survives := verdict.Judge(others[0].Map(), placement.NewReports(st.statuses())).Survives
 	if survives < most-1 || kind == "" && survives != most {
 		st.Failf("%d nodes survive only %d failures", len(st.nodes), survives)
 	}

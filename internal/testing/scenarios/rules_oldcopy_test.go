@@ -8,15 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // copyDirectory ends the process, and returns a copy of its directory.
@@ -204,7 +206,8 @@ func TestMajorityOutlastsTheThird(t *testing.T) {
 			n.Start()
 		}
 		mayRebuild := func(n *node) error {
-			return placement.NewReports(st.statuses(n)).MayRebuild(h.Map(), n.ID)
+			others := verdict.Judge(nil, placement.NewReports(st.statuses(n)))
+			return errors.Join(others.MayRebuild(n.ID)...)
 		}
 		st.Until("its election", 5*time.Second, func() bool {
 			return third.Replica(1).Leader() == third.ID

@@ -45,7 +45,8 @@ var floors = map[string]int{
 	"internal/testing/kvtest":    2,  // the conformance suite of kv.Store
 	"internal/storage":           2,  // opens an engine by its name
 	"internal/storage/raftlog":   2,  // the shared durable log
-	"internal/node/overview":     3,  // a cluster as all its nodes see it
+	"internal/core/verdict":      3,  // what is wrong, and which nodes may go
+	"internal/node/overview":     4,  // a verdict in words
 	"internal/node/eventlog":     3,  // the events of all nodes
 	"internal/node/samples":      3,  // the last hour of all nodes
 	"internal/core/mvcc":         2,  // versions, evaluation, history

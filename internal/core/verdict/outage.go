@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"errors"
@@ -62,10 +62,9 @@ func (o Outage) ExplainNoMajority(err error, node kv.NodeID) error {
 	} else if !errors.Is(err, kv.ErrNoLeader) && !errors.Is(err, kv.ErrTimeout) {
 		return err
 	}
-	down := slices.DeleteFunc(slices.Clone(o.Map.System.Nodes), o.Runs)
-	if o.Map.Node(node) == nil || 2*len(down) < len(o.Map.System.Nodes) {
+	if o.Map.Node(node) == nil || HasMajority(o.Map.System.Nodes, o.Runs) {
 		return err
 	}
 	return kv.Because(err, "%s, so shard 0, the system shard, has no majority%s. %s",
-		o.absent(down), outcome, AdviceNoMajority)
+		o.absent(o.Map.System.Nodes), outcome, AdviceNoMajority)
 }

@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ func TestNeedsRecovery(t *testing.T) {
 	for nodes, want := range map[string]bool{
 		"rdd": false, "rdl": false, "rll": true, "rrrll": true, "rdlll": true, "rddll": false,
 	} {
-		var view View
+		var view Summary
 		var shard Shard
 		for i, state := range nodes {
 			n := Node{ID: kv.NodeID(i + 1), Condition: StateDown}

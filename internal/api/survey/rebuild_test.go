@@ -6,15 +6,14 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
-type nodeAnswers = []overview.Answer
+type nodeAnswers = []kv.StatusAnswer
 
 // threeNodes returns the answers of n1 and n2 in a cluster of three, with n3 down. n1
 // leads shards 0 and 1, n2 leads shard 2.
-func threeNodes() []overview.Answer {
+func threeNodes() []kv.StatusAnswer {
 	nodes := []kv.NodeStatus{{ID: 1, Name: "n1"}, {ID: 2, Name: "n2"}, {ID: 3, Name: "n3"}}
 	everywhere := []kv.ReplicaStatus{{ID: 1, Node: 1}, {ID: 2, Node: 2}, {ID: 3, Node: 3}}
 	shard := func(id kv.ShardID, start, end string, leader, self kv.NodeID) kv.ShardStatus {
@@ -27,9 +26,9 @@ func threeNodes() []overview.Answer {
 		}
 		return s
 	}
-	var views []overview.Answer
+	var views []kv.StatusAnswer
 	for self := kv.NodeID(1); self <= 2; self++ {
-		views = append(views, overview.Answer{Status: kv.Status{
+		views = append(views, kv.StatusAnswer{Status: kv.Status{
 			Cluster: 7, Node: self, Name: nodes[self-1].Name, Ready: true, Nodes: nodes,
 			Shards: []kv.ShardStatus{
 				shard(0, "", "", 1, self), shard(1, "", "m", 1, self), shard(2, "m", "", 2, self),
@@ -68,7 +67,7 @@ var needs = []need{
 		return v[:1]
 	}, "shard 0 needs 2 full copies, and without this one there is 1 (n1); that of n2 is not"},
 	{"one more is not ready", n3, func(v nodeAnswers) nodeAnswers {
-		v[1].Status.Ready = false
+		v[1].Status.Ready, v[1].Status.Waiting = false, "a comparison"
 		return v
 	}, "shard 0 needs 2 full copies, and without this one there is 1 (n1)"},
 	{"one more has nothing yet", n3, func(v nodeAnswers) nodeAnswers {
@@ -91,6 +90,16 @@ var needs = []need{
 		}
 		return v
 	}, "shard 1 needs 2 full copies, and without this one there is 0"},
+	{"the voters are changing", n3, func(v nodeAnswers) nodeAnswers {
+		v[0].Status.Shards[1].Changing = true
+		return v
+	}, "shard 1 is changing its voters"},
+	{"one more is damaged, as 0.4.0 reports that", n3, func(v nodeAnswers) nodeAnswers {
+		v[0].Status.Findings = []kv.Finding{
+			{Kind: "file_damaged", Node: 2, Severity: kv.SeverityDegraded},
+		}
+		return v
+	}, "shard 0 needs 2 full copies"},
 	{"no leader", n3, func(v nodeAnswers) nodeAnswers {
 		for i := range v {
 			v[i].Status.Shards[1].Leader, v[i].Status.Shards[1].Replicas = 0, nil
@@ -118,9 +127,7 @@ var needs = []need{
 
 func TestDoesWithout(t *testing.T) {
 	for _, test := range needs {
-		var picture Redundancy
-		picture.Update(test.do(threeNodes()))
-		err := errors.Join(picture.WhyNeeded(test.owner)...)
+		err := errors.Join(NewRebuild(test.owner, test.do(threeNodes())).Refusals()...)
 		if test.want == "" && err != nil ||
 			test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v, want %q", test.name, err, test.want)

@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"slices"
@@ -13,61 +13,65 @@ const NoPlaces = "not all shards have a leader that answers"
 
 const noShards = "it has no shards any more"
 
-// assess returns the safety of the cluster, by as much of its map as the answers show.
-func (t *View) assess(answers []Answer) *placement.Safety {
+// reportedMap returns as much of the shard map as the summary shows.
+func (c *Summary) reportedMap() *placement.Map {
 	var m placement.Map
-	for _, n := range t.Nodes {
+	var merged []placement.Merged
+	for _, n := range c.Nodes {
 		m.Nodes = append(m.Nodes, placement.Node{ID: n.ID, Name: n.Name})
 	}
-	for _, s := range t.Shards {
-		if t.IsOfTenant() {
-			m.System = placement.Shard{ID: s.ID, Nodes: s.Nodes}
-		} else if s.ID.IsTenant() {
-			tenant := &placement.Tenant{Settings: placement.Settings{Name: s.Tenant}}
-			m.Tenants = append(m.Tenants, placement.Shard{ID: s.ID, Nodes: s.Nodes, Tenant: tenant})
-		} else if s.ID != kv.SystemShard {
-			m.Shards = append(m.Shards, placement.Shard{ID: s.ID, Range: s.Keys(), Nodes: s.Nodes})
+	for _, s := range c.Shards {
+		shard := placement.Shard{ID: s.ID, Nodes: s.Nodes}
+		switch {
+		case s.ID == kv.SystemShard, c.IsOfTenant():
+			m.System = shard
+		case s.ID.IsTenant():
+			shard.Tenant = &placement.Tenant{Settings: placement.Settings{Name: s.Tenant}}
+			m.Tenants = append(m.Tenants, shard)
+		default:
+			shard.Range = s.Keys()
+			m.Shards = append(m.Shards, shard)
 		}
 		if s.Takes != 0 {
-			merged := placement.Merged{ID: s.Takes, Into: s.ID, Open: true}
-			m.System.Merged = append(m.System.Merged, merged)
+			merged = append(merged, placement.Merged{ID: s.Takes, Into: s.ID, Open: true})
 		}
 	}
-	return placement.Assess(&m, placement.NewReports(statusAnswers(answers)))
+	m.System.Merged = merged
+	return &m
 }
 
 // remaining returns why a leaving or drained node must not be switched off yet, "" if it may.
-func (t *View) remaining(leaving kv.NodeID, safety *placement.Safety) string {
-	if text := t.CopiesOn(leaving); text != "" {
-		return text + t.withoutMajority(leaving)
+func (v *Verdict) remaining(leaving kv.NodeID) string {
+	if text := v.CopiesOn(leaving); text != "" {
+		return text + v.withoutMajority(leaving)
 	}
-	if !t.HasPlaces() {
-		return t.WithAbsent(NoPlaces, leaving, t.Shards...)
+	if !v.HasPlaces() {
+		return v.WithAbsent(NoPlaces, leaving, v.Shards...)
 	}
-	if err := safety.MayGo(leaving); err != nil {
-		return t.WithAbsent(noShards+", but "+err.Error(), leaving, t.Shards...)
+	if err := v.MayGo(leaving); err != nil {
+		return v.WithAbsent(noShards+", but "+err.Error(), leaving, v.Shards...)
 	}
 	return ""
 }
 
 // withoutMajority names a node's shards that have no majority, and what gives them one. Each
 // clause begins with a semicolon.
-func (t *View) withoutMajority(node kv.NodeID) (text string) {
+func (c *Summary) withoutMajority(node kv.NodeID) (text string) {
 	var waiting, lost []kv.ShardID
-	for i := range t.Shards {
-		switch s := &t.Shards[i]; {
+	for i := range c.Shards {
+		switch s := &c.Shards[i]; {
 		case !s.NoMajority || !s.IsOn(node):
-		case t.needsRecovery(s):
+		case c.needsRecovery(s):
 			lost = append(lost, s.ID)
 		default:
 			waiting = append(waiting, s.ID)
 		}
 	}
-	if len(waiting) > 0 && t.countNodes(StateDown) > 0 { // or else some are just slow
-		text += "; " + t.haveNoMajority(waiting) + " until nodes that are down are started"
+	if len(waiting) > 0 && c.countNodes(StateDown) > 0 { // or else some are just slow
+		text += "; " + c.haveNoMajority(waiting) + " until nodes that are down are started"
 	}
 	if len(lost) > 0 {
-		text += "; " + t.haveNoMajority(lost) +
+		text += "; " + c.haveNoMajority(lost) +
 			" without the lost nodes: see miruvor recover --help"
 	}
 	return text
@@ -75,11 +79,11 @@ func (t *View) withoutMajority(node kv.NodeID) (text string) {
 
 // CopiesOn names the shards of a node that others have to take over, and their other nodes
 // that do not answer. It is "" if there are no such shards.
-func (t *View) CopiesOn(leaving kv.NodeID) string {
+func (c *Summary) CopiesOn(leaving kv.NodeID) string {
 	var held []Shard
 	var ids []kv.ShardID
 	var targets []string
-	for _, s := range t.Shards {
+	for _, s := range c.Shards {
 		if !s.IsOn(leaving) {
 			continue
 		}
@@ -94,12 +98,12 @@ func (t *View) CopiesOn(leaving kv.NodeID) string {
 	if len(held) == 0 {
 		return ""
 	}
-	text := "it still has " + t.nameShards(ids)
+	text := "it still has " + c.nameShards(ids)
 	if len(targets) > 0 {
 		slices.Sort(targets)
 		text += "; copies are being made on " + strings.Join(targets, ", ")
 	}
-	return t.WithAbsent(text, leaving, held...)
+	return c.WithAbsent(text, leaving, held...)
 }
 
 // IsOn reports whether the shard has a replica on a node, which may be incomplete.
@@ -109,9 +113,9 @@ func (s *Shard) IsOn(node kv.NodeID) bool {
 
 // Absent names the nodes that do not answer, and have or should have a replica of one of
 // the shards, in the words of NameAbsent. It skips the given node.
-func (t *View) Absent(except kv.NodeID, shards ...Shard) string {
+func (c *Summary) Absent(except kv.NodeID, shards ...Shard) string {
 	var names []string
-	for _, n := range t.Nodes {
+	for _, n := range c.Nodes {
 		needs := func(s Shard) bool { return s.IsOn(n.ID) || slices.Contains(s.Nodes, n.ID) }
 		if n.ID != except && n.State == StateUnreachable && slices.ContainsFunc(shards, needs) {
 			names = append(names, n.Name)
@@ -132,8 +136,8 @@ func NameAbsent(names []string) string {
 }
 
 // WithAbsent returns text, followed by what Absent says.
-func (t *View) WithAbsent(text string, except kv.NodeID, shards ...Shard) string {
-	if absent := t.Absent(except, shards...); absent != "" {
+func (c *Summary) WithAbsent(text string, except kv.NodeID, shards ...Shard) string {
+	if absent := c.Absent(except, shards...); absent != "" {
 		return text + "; " + absent
 	}
 	return text

@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"fmt"
@@ -9,12 +9,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// diagnoseZones reports the shards that have a majority of their replicas in one zone.
+// findZones reports the shards that have a majority of their replicas in one zone.
 // That is a trouble if the nodes of other zones could prevent it, and otherwise a
 // warning.
-func (t *View) diagnoseZones() {
+func (v *Verdict) findZones() {
 	usable, withDrained := map[string]int{}, map[string]int{}
-	for _, n := range t.Nodes {
+	for _, n := range v.Nodes {
 		if n.State == StateUnreachable || n.Leaving {
 			continue
 		}
@@ -24,12 +24,12 @@ func (t *View) diagnoseZones() {
 	}
 	crowded := ""
 	atRisk, needsDrained := map[string][]kv.ShardID{}, false
-	for i := range t.Shards {
-		s := &t.Shards[i]
+	for i := range v.Shards {
+		s := &v.Shards[i]
 		voters, _ := s.voters()
-		zone := t.zoneWithMore(s, voters/2)
+		zone := v.zoneWithMore(s, voters/2)
 		switch {
-		case zone == "" || !t.HasLeadersList(s):
+		case zone == "" || !v.HasLeadersList(s):
 		case placesIn(withDrained, voters/2) < voters:
 			if voters >= 3 && len(withDrained) > 1 {
 				crowded = zone
@@ -40,28 +40,30 @@ func (t *View) diagnoseZones() {
 		}
 	}
 	if crowded != "" {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("the zone %s has the majority of a shard, "+
-			"and must not fail. Spread the nodes evenly over three zones.", crowded))
+		v.notice(ZonesUneven, 0, "the zone %s has the majority of a shard, and must not fail",
+			crowded)
+		v.advise("Spread the nodes evenly over three zones.")
 	}
 	advice := "Copies move to other zones by themselves, if nodes there have room. " +
 		"Those that were moved by hand stay for an hour."
 	if needsDrained {
-		_, drained := t.members()
+		_, drained := v.members()
 		advice = fmt.Sprintf("Too few zones are left without %s. Add a node in another zone, or "+
 			"end a drain with miruvor node drain NAME --undo.", strings.Join(drained, ", "))
 	}
 	for _, zone := range slices.Sorted(maps.Keys(atRisk)) {
-		t.report("if the zone %s fails, %s can't be read or written: most copies are there",
-			zone, t.nameShards(atRisk[zone]))
-		t.advise(advice)
+		v.report(ZoneAtRisk, 0,
+			"if the zone %s fails, %s can't be read or written: most copies are there",
+			zone, v.nameShards(atRisk[zone]))
+		v.advise(advice)
 	}
 }
 
 // zoneWithMore returns a zone whose share of a shard's voters exceeds the given limit, or "".
-func (t *View) zoneWithMore(s *Shard, most int) string {
+func (c *Summary) zoneWithMore(s *Shard, most int) string {
 	voters := map[string]int{}
 	for _, r := range s.Replicas {
-		if n := t.Node(r.Node); n != nil && n.Zone != "" && !r.Learner {
+		if n := c.Node(r.Node); n != nil && n.Zone != "" && !r.Learner {
 			if voters[n.Zone]++; voters[n.Zone] > most {
 				return n.Zone
 			}

@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"fmt"
@@ -10,21 +10,22 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// diagnoseLinks reports nodes that run and can connect to no other, and warns of detours.
-func (t *View) diagnoseLinks(answers []Answer) {
+// findLinks reports nodes that run and can connect to no other, and warns of detours.
+func (v *Verdict) findLinks(answers []kv.StatusAnswer) {
 	relayed := map[kv.NodeID][]string{} // by the relay
-	for _, v := range answers {
-		if v.Err != nil || health.Findings(v.Status.Findings).Has(v.Status.Node, health.LinkMTU) {
+	for _, a := range answers {
+		if a.Err != nil || health.Findings(a.Status.Findings).Has(a.Status.Node, health.LinkMTU) {
 			continue
 		}
-		if cause, isCut := dialsNobody(answers, &v.Status); isCut {
-			t.report("%s can connect to no other node, although they reach it: %s",
-				v.Status.Name, cause)
-			t.advise("Let it reach their peer ports: look at its firewall and its routes.")
+		if cause, isCut := dialsNobody(answers, &a.Status); isCut {
+			v.report(health.NodeCutOff, a.Node,
+				"%s can connect to no other node, although they reach it: %s",
+				a.Status.Name, cause)
+			v.advise("Let it reach their peer ports: look at its firewall and its routes.")
 		}
-		for _, to := range v.Status.Nodes {
+		for _, to := range a.Status.Nodes {
 			if to.Via != 0 && to.DetourSeconds >= detourSecondsMin {
-				link := t.nameLink(v.Status.Node, to.ID)
+				link := v.nameLink(a.Status.Node, to.ID)
 				relayed[to.Via] = append(relayed[to.Via], link)
 			}
 		}
@@ -35,9 +36,9 @@ func (t *View) diagnoseLinks(answers []Answer) {
 		if more := len(links) - linksNamedMax; more > 0 {
 			links = append(links[:linksNamedMax], fmt.Sprintf("%d more", more))
 		}
-		t.Warnings = append(t.Warnings, fmt.Sprintf("%s relays for nodes that can't reach each "+
-			"other: %s. Mend the network before you stop or remove it.",
-			t.NameOf(relay), strings.Join(links, ", ")))
+		v.notice(NodeRelays, relay, "%s relays for nodes that can't reach each other: %s",
+			v.NameOf(relay), strings.Join(links, ", "))
+		v.advise("Mend the network before you stop or remove it.")
 	}
 }
 
@@ -48,13 +49,13 @@ const detourSecondsMin = 10
 // linksNamedMax is the maximum number of links that a sentence names.
 const linksNamedMax = 4
 
-func (t *View) nameLink(a, b kv.NodeID) string {
-	return t.NameOf(min(a, b)) + " and " + t.NameOf(max(a, b))
+func (c *Summary) nameLink(a, b kv.NodeID) string {
+	return c.NameOf(min(a, b)) + " and " + c.NameOf(max(a, b))
 }
 
 // dialsNobody reports whether a node is connected to no other, though one of these is connected to
 // it. cause is why it does not reach that one.
-func dialsNobody(answers []Answer, own *kv.Status) (cause string, isCut bool) {
+func dialsNobody(answers []kv.StatusAnswer, own *kv.Status) (cause string, isCut bool) {
 	reachesIt := func(n kv.NodeStatus) bool { return n.ID == own.Node && n.Connected }
 	for _, to := range own.Nodes {
 		if to.ID == own.Node {

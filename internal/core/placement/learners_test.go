@@ -2,7 +2,6 @@ package placement
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 
@@ -42,63 +41,6 @@ func (s *scene) at(node, shard int) *kv.ShardStatus {
 
 func (s *scene) stop(node int)     { s.answers[node-1].Err = errors.New("it is down") }
 func (s *scene) reports() *Reports { return NewReports(s.answers) }
-func (s *scene) openMerge()        { s.m.System.Merged = []Merged{{ID: 2, Into: 1, Open: true}} }
-
-func TestMayGo(t *testing.T) {
-	for _, c := range []struct {
-		change func(*scene)
-		want   string
-	}{
-		{func(*scene) {}, "<nil>"},
-		{func(s *scene) { s.stop(3) }, "<nil>"},
-		{func(s *scene) { s.m.Shards[0].Split = &Split{} }, "<nil>"},
-		{func(s *scene) { s.at(1, 1).Replicas[2].Node = 4 }, "it still has shard 1"},
-		{func(s *scene) { s.m.System.Nodes[2] = 4 }, "it still has shard 0"},
-		{func(s *scene) { s.at(1, 1).Changing = true }, "shard 1 is changing its voters"},
-		{func(s *scene) { s.at(2, 1).Term++ }, "shard 1 has no leader that answers"},
-		{func(s *scene) { s.at(1, 1).End = []byte("m") }, "shard 1 is being split or merged"},
-		{func(s *scene) { s.m.System.Epoch++ }, "shard 0 follows an old shard map"},
-		{
-			func(s *scene) { s.openMerge(); s.stop(3) },
-			"shard 1 is finishing a merge, and waits for n3",
-		},
-		{
-			func(s *scene) { s.at(2, 1).Joining, s.at(3, 1).Joining = true, true },
-			"shard 1 has no majority that is up to date",
-		},
-	} {
-		s := newScene(3)
-		c.change(s)
-		if got := fmt.Sprint(Assess(&s.m, s.reports()).MayGo(4)); got != c.want {
-			t.Errorf("%s, want %s", got, c.want)
-		}
-	}
-}
-
-func TestSurvives(t *testing.T) {
-	for name, c := range map[string]struct {
-		replicas, want int
-		change         func(*scene)
-	}{
-		"two of five":       {2, 0, func(*scene) {}},
-		"three of five":     {3, 1, func(*scene) {}},
-		"all five":          {5, 2, func(*scene) {}},
-		"a spare is down":   {3, 1, func(s *scene) { s.stop(5) }},
-		"a voter is down":   {5, 1, func(s *scene) { s.stop(5) }},
-		"no leader":         {5, 0, func(s *scene) { s.stop(1) }},
-		"one is silent":     {5, 1, func(s *scene) { s.at(1, 1).Replicas[4].Silent = true }},
-		"one has no vote":   {5, 1, func(s *scene) { s.at(1, 1).Replicas[4].Learner = true }},
-		"one was emptied":   {5, 1, func(s *scene) { s.answers[4].Status.Shards = nil }},
-		"one lacks a merge": {3, 0, func(s *scene) { s.openMerge(); s.at(3, 1).End = []byte("m") }},
-	} {
-		s := newScene(c.replicas)
-		c.change(s)
-		if got := Assess(&s.m, s.reports()).Survives(); got != c.want {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
-		}
-	}
-}
-
 func TestPromoteNeedsAllStandbys(t *testing.T) {
 	s := newScene(4)
 	s.m.System.Replicas, s.m.Nodes[4].State = Everywhere, NodeLearner

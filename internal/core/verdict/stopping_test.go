@@ -1,8 +1,9 @@
-package placement
+package verdict
 
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -15,7 +16,7 @@ func TestMayStop(t *testing.T) {
 		"ssr": true, "rss": false, "ss-": true, "ss?": false,
 	} {
 		for _, hasLeader := range []bool{true, false} {
-			var m Map
+			var m placement.Map
 			answers := make([]kv.StatusAnswer, len(nodes))
 			led := kv.ShardStatus{Leader: 1}
 			for i, state := range nodes {
@@ -35,7 +36,7 @@ func TestMayStop(t *testing.T) {
 			if hasLeader {
 				answers[0].Status.Shards[0] = led
 			}
-			if err := Assess(&m, NewReports(answers)).MayStop(2); (err == nil) != want {
+			if err := Judge(&m, placement.NewReports(answers)).MayStop(2); (err == nil) != want {
 				t.Errorf("%s, with a leader %v: %v, want to stop: %v", nodes, hasLeader, err, want)
 			}
 		}

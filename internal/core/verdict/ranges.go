@@ -1,4 +1,4 @@
-package overview
+package verdict
 
 import (
 	"bytes"
@@ -14,19 +14,19 @@ func (s *Shard) Keys() kv.Range {
 }
 
 // Locate returns the shard that has a key, nil if no node reported it.
-func (t *View) Locate(key []byte) *Shard {
-	i := slices.IndexFunc(t.Shards, func(s Shard) bool {
+func (c *Summary) Locate(key []byte) *Shard {
+	i := slices.IndexFunc(c.Shards, func(s Shard) bool {
 		return !s.ID.IsSystem() && s.Keys().Contains(key)
 	})
 	if i < 0 {
 		return nil
 	}
-	return &t.Shards[i]
+	return &c.Shards[i]
 }
 
 // Around returns the shard that has a key and the one that ends there, if nodes reported them.
-func (t *View) Around(key []byte) []Shard {
-	return slices.DeleteFunc(slices.Clone(t.Shards), func(s Shard) bool {
+func (c *Summary) Around(key []byte) []Shard {
+	return slices.DeleteFunc(slices.Clone(c.Shards), func(s Shard) bool {
 		keys := s.Keys()
 		return s.ID.IsSystem() || !keys.Contains(key) && !bytes.Equal(keys.End, key)
 	})
