@@ -172,7 +172,11 @@ func (r othersReverted) begin(ctx context.Context, a *faultyCluster) error {
 		return err
 	}
 	return a.whileStopped(r.node, func(*process) error {
+		// Until the old copies serve all shards, the node's return would make them refuse.
 		return errors.Join(r.restartOthers(a, (*process).revert), insist(ctx, func() error {
+			if _, err := a.everybody.Range(ctx, kv.RangeRequest{CountOnly: true}); err != nil {
+				return err
+			}
 			return a.put(ctx, plantedKey, []byte("after the revert"))
 		}))
 	})

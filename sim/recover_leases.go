@@ -15,8 +15,8 @@ import (
 	process "github.com/miruvor/miruvor/internal/node"
 )
 
-// leaseRepair repairs the leases on a node that has started again, and ends with its process. It waits for its
-// replies, so it runs as a coroutine.
+// leaseRepair repairs the leases on a node that has started again, and ends with its process. It
+// waits for its replies, so it runs as a coroutine.
 type leaseRepair struct {
 	node *node
 	// next runs it up to its next request, or to a nil one after an error.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
@@ -23,6 +24,8 @@ const (
 
 func reasonOf(err error) health.Reason {
 	switch {
+	case errors.Is(err, worker.ErrReverted):
+		return health.Reverted
 	case errors.Is(err, replica.ErrOldCopy):
 		return health.OldCopy
 	case errors.Is(err, replica.ErrDiverged):

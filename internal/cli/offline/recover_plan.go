@@ -175,8 +175,10 @@ func printPlan(out io.Writer, plan *recovery.Plan) error {
 		text += " Some shards are OLD or LOST: a backup may have more of their keys."
 	}
 	if worst == recovery.Complete {
-		text = "Each shard has a majority. Unless you have applied a plan before, you need none: " +
-			"start the survivors, and remove the lost nodes with miruvor node remove."
+		text = "Each shard has a majority. If machines were reverted to snapshots, transactions " +
+			"over several shards may be left in part. Otherwise, unless you have applied a plan " +
+			"before, you need none: start the survivors, and remove the lost nodes with miruvor " +
+			"node remove."
 	}
 	_, err := fmt.Fprintf(out, "\n%s\n", term.Wrapped(text, term.LineMax, ""))
 	printWarnings(out, plan.Warnings)

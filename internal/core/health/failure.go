@@ -22,6 +22,7 @@ type Reason string
 // The reasons.
 const (
 	OldCopy      Reason = "old_copy"
+	Reverted     Reason = "reverted"
 	OtherHistory Reason = "other_history"
 	CorruptData  Reason = "corrupt_data"
 	DiskError    Reason = "disk_error"
@@ -33,6 +34,11 @@ var reasons = map[Reason]struct{ cause, remedy string }{
 		"it lacks writes that it has acknowledged, as after a revert to a snapshot",
 		"Run miruvor rebuild. If other machines were reverted too, first see " +
 			"docs/guide/old-copies.md.",
+	},
+	Reverted: {
+		"it and other nodes lack writes, as after a revert to snapshots of different moments",
+		`Run miruvor recover on all nodes, or restore a backup: see "Snapshots of all machines" ` +
+			"in docs/guide/old-copies.md.",
 	},
 	OtherHistory: {
 		"its history differs from that of other nodes, as after a revert of machines to snapshots",

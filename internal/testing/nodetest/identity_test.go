@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestRenameWithTLS: a renamed node keeps its certificate, which has the old name, also if
@@ -115,4 +117,74 @@ func (c *cluster) put(i int, key, value string) {
 		}
 		return err
 	})
+}
+
+// TestRevertOfAllMachines follows docs/guide/old-copies.md. All nodes of a cluster with two shards
+// get copies of different moments. The older two stop, and name the commands. After these, the
+// cluster has the state of the newest copy.
+func TestRevertOfAllMachines(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	t.Parallel()
+	c := startCluster(t, "m")
+	for round, i := range []int{0, 1, 0, 2} { // the third round puts time between the last copies
+		c.put(i, "a", fmt.Sprint("round ", round))
+		c.put(i, "z", fmt.Sprint("round ", round))
+		c.terminate(i)
+		if dir := c.processes[i].dir; round != 2 {
+			if err := os.CopyFS(dir+".copy", os.DirFS(dir)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.start(i)
+		c.awaitReady(0, 1, 2)
+	}
+	for i, p := range c.processes {
+		c.kill(i)
+		c.rename(p.dir, p.dir+".lost")
+		c.rename(p.dir+".copy", p.dir)
+	}
+	for i := range c.processes {
+		c.start(i)
+	}
+	for _, p := range c.processes[:2] {
+		await(t, p.name+" to refuse", func(context.Context) error {
+			if p.Running() || !strings.Contains(p.output.String(), "miruvor recover report") {
+				return errors.New(c.outputs())
+			}
+			return nil
+		})
+	}
+	if out, _ := c.command("status"); !strings.Contains(out, "miruvor recover") {
+		t.Errorf("the status does not name the command:\n%s", out)
+	}
+	c.terminate(2)
+	plan := []string{"recover", "plan"}
+	for _, p := range c.processes {
+		plan = append(plan, c.saveOutput("recover", "report", p.dir))
+	}
+	file := c.saveOutput(plan...)
+	for _, p := range c.processes {
+		c.mustRun("recover", "apply", p.dir, file, "--accept-data-loss")
+	}
+	c.startAll()
+	for _, key := range []string{"a", "z"} {
+		if out, err := c.command("get", key); err != nil || !strings.Contains(out, "round 3") {
+			t.Errorf("%s is %q, %v", key, out, err)
+		}
+	}
+	c.check()
+}
+
+// saveOutput runs a command, and returns a file with its standard output.
+func (c *cluster) saveOutput(args ...string) string {
+	c.t.Helper()
+	cmd := exec.CommandContext(c.t.Context(), os.Args[0], args...)
+	cmd.Env = append(os.Environ(), processVariable+"=1")
+	_, errInput := cmd.StdinPipe() // the command would end with its input
+	out, err := cmd.Output()
+	file := filepath.Join(c.t.TempDir(), "output")
+	if err := errors.Join(errInput, err, os.WriteFile(file, out, 0o600)); err != nil {
+		c.t.Fatalf("%v: %v", args, err)
+	}
+	return file
 }

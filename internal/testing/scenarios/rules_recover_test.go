@@ -130,7 +130,9 @@ func TestRecoveryKeepsNoWriteWithoutTheOneBefore(t *testing.T) {
 				return r != nil && m.To == h.ID && r.Msg.GetIndex()+
 					uint64(len(r.Msg.GetEntries())) > last
 			}
-			st.Hold = func(m *sim.Message) bool { return m.Request != nil && m.Request.Oracle != nil }
+			st.Hold = func(m *sim.Message) bool {
+				return m.Request != nil && m.Request.Oracle != nil
+			}
 			put := l.ask(puts(key, "second"))
 			st.Settle()
 			both := st.others(h, l)[0].ask(puts("a", "third", "z", "third"))
