@@ -71,3 +71,6 @@ func (c *Config) SetTestOptions(o TestOptions) {
 		c.hooks.bounds.LogKeepEntries = o.LogKeepEntries
 	}
 }
+
+// TestDialer returns TestOptions.Dial, which also connects to the source of a standby.
+func (c *Config) TestDialer() transport.Dialer { return c.hooks.dial }

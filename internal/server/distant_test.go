@@ -1,52 +1,38 @@
 package server
 
 import (
-	"bytes"
-	"cmp"
-	"context"
-	"errors"
 	"log/slog"
 	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-const (
-	roundTrip = 50 * time.Millisecond
-	pipeBytes = 64 << 10
-)
+const roundTrip = 50 * time.Millisecond
 
 // distant is three servers in a synctest bubble, a roundTrip apart. The first one leads.
 type distant struct {
 	conns []*grpc.ClientConn
-	peers map[string]*peerListener
-	// cut drops all that the servers send to each other.
-	cut atomic.Bool
-	// farther is added to the round trip.
-	farther atomic.Int64
+	// link is between the servers. Their clients are next to them.
+	link virtual.Link
 }
 
-// advance waits in a bubble's virtual time.
-func advance(d time.Duration) { <-time.After(d) }
-
 func startDistant(t *testing.T, readMode string, shards int) *distant {
-	d := &distant{peers: map[string]*peerListener{}}
+	d := new(distant)
+	d.link.RoundTrip.Store(int64(roundTrip))
 	c := config.Default()
 	c.Durability, c.BcryptCost, c.ReadMode, c.InitialShards = "memory", 4, readMode, shards
 	for _, n := range []string{"1", "2", "3"} {
-		m := node.Member{Name: "n" + n, Peer: "127.0.0.1:" + n}
-		c.InitialCluster, d.peers[m.Peer] = append(c.InitialCluster, m), newPeerListener()
+		m := node.Member{Name: "n" + n, Peer: virtual.Address()}
+		c.InitialCluster = append(c.InitialCluster, m)
 	}
-	t.Cleanup(func() { advance(time.Minute) }) // time stops when the test returns
+	t.Cleanup(func() { virtual.Wait(time.Minute) }) // time stops when the test returns
 	var servers []*Server
 	for _, m := range c.InitialCluster {
 		c.Name, c.Peer = m.Name, m.Peer
@@ -57,7 +43,7 @@ func startDistant(t *testing.T, readMode string, shards int) *distant {
 			t.Fatal(err)
 		}
 	}
-	advance(5 * time.Second) // leaders move to their preferred nodes
+	virtual.Wait(5 * time.Second) // leaders move to their preferred nodes
 	return d
 }
 
@@ -67,21 +53,17 @@ func (d *distant) start(t *testing.T, c config.Config) *Server {
 		t.Fatal(err)
 	}
 	r.Node.Logger = slog.New(slog.DiscardHandler)
-	r.Node.SetTestOptions(node.TestOptions{
-		Dial: d.dial, Clock: func() wire.Instant { return wire.Instant(time.Now().UnixNano()) },
-	})
-	clients := bufconn.Listen(pipeBytes)
+	r.Node.SetTestOptions(node.TestOptions{Dial: d.link.Dial, Clock: virtual.Clock})
+	clients := virtual.Listen(virtual.Address())
 	s, err := Start(t.Context(), r, Options{
-		Listeners: Listeners{Clients: []net.Listener{clients}, Peer: d.peers[c.Peer]},
+		Listeners: Listeners{Clients: []net.Listener{clients}, Peer: virtual.Listen(c.Peer)},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+c.Name,
+	conn, err := grpc.NewClient("passthrough:///"+clients.Addr().String(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return clients.DialContext(ctx)
-		}))
+		grpc.WithContextDialer(new(virtual.Link).Dial))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,56 +80,8 @@ func (d *distant) start(t *testing.T, c config.Config) *Server {
 // moveApart raises the round trip in steps, which the servers measure. A single step would delay
 // heartbeats for longer than the election timeout, and depose the leader.
 func (d *distant) moveApart(far time.Duration) {
-	for now := roundTrip; now < far; advance(5 * time.Second) {
+	for now := roundTrip; now < far; virtual.Wait(5 * time.Second) {
 		now = min(4*now, far)
-		d.farther.Store(int64(now - roundTrip))
-	}
-}
-
-func (d *distant) dial(ctx context.Context, address string) (net.Conn, error) {
-	request, requested := d.link()
-	respond, responded := d.link()
-	here, there := duplex{responded, request}, duplex{requested, respond}
-	select {
-	case d.peers[address].incoming <- there:
-		return here, nil
-	case <-d.peers[address].closed:
-	case <-ctx.Done():
-	}
-	return nil, errors.Join(cmp.Or(ctx.Err(), net.ErrClosed), here.Close(), there.Close())
-}
-
-// link returns the ends of one direction of a connection.
-func (d *distant) link() (in, out net.Conn) {
-	in, from := net.Pipe()
-	to, out := net.Pipe()
-	go d.carry(from, to)
-	return in, out
-}
-
-// carry copies one direction of a connection, with a delay.
-func (d *distant) carry(from, to net.Conn) {
-	type piece struct {
-		due  time.Time
-		data []byte
-	}
-	pieces := make(chan piece, 1024)
-	defer close(pieces)
-	go func() {
-		for p := range pieces {
-			advance(time.Until(p.due))
-			_, _ = to.Write(p.data) // if it fails, so does the other direction's read
-		}
-		_ = to.Close()
-	}()
-	for buffer := make([]byte, pipeBytes); ; {
-		n, err := from.Read(buffer)
-		if err != nil {
-			return
-		}
-		if !d.cut.Load() {
-			delay := (roundTrip + time.Duration(d.farther.Load())) / 2
-			pieces <- piece{time.Now().Add(delay), bytes.Clone(buffer[:n])}
-		}
+		d.link.RoundTrip.Store(int64(now))
 	}
 }

@@ -123,6 +123,7 @@ func (s *Server) followConfig(
 			return nil, err
 		}
 		source.Temp, source.Guard = snapshotDir(&c.Node), to.Guard
+		source.Dial = c.Node.TestDialer()
 		return etcdclient.New(source)
 	}
 	if id == kv.DefaultTenant {

@@ -4,19 +4,24 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 	"reflect"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
-	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-// cluster is a server of one node, with a client.
+// cluster is a server of one node, with a client. It needs a test of package virtual.
 type cluster struct {
 	*httpclient.Client
 	t      *testing.T
@@ -24,12 +29,12 @@ type cluster struct {
 	server *server.Server
 }
 
-// newCluster returns a cluster that does not run yet. It keeps the ports of its first start.
+// newCluster returns a cluster that does not run yet.
 func newCluster(t *testing.T, name string) *cluster {
 	c := &cluster{t: t, config: config.Default()}
 	c.config.Name, c.config.Dir, c.config.Durability = name, t.TempDir(), "os"
 	c.config.RequestTimeout, c.config.BcryptCost = 30*time.Second, 4
-	c.config.Client, c.config.Peer = "127.0.0.1:0", "127.0.0.1:0"
+	c.config.Client, c.config.Peer = virtual.Address(), virtual.Address()
 	t.Cleanup(c.stop)
 	return c
 }
@@ -41,20 +46,34 @@ func (c *cluster) follows(source *cluster) *cluster {
 
 // spawn starts the server, and does not wait for it.
 func (c *cluster) spawn() {
-	listen := func(address *string) net.Listener {
-		if *address == "127.0.0.1:0" { // a port of the system's could be taken during a restart
-			*address = must(processes.FreeAddress())
-		}
-		return must(net.Listen("tcp", *address))
-	}
 	listeners := server.Listeners{
-		Clients: []net.Listener{listen(&c.config.Client)}, Peer: listen(&c.config.Peer),
+		Clients: []net.Listener{virtual.Listen(c.config.Client)},
+		Peer:    virtual.Listen(c.config.Peer),
 	}
 	resolved := must(c.config.Resolve())
 	resolved.Node.Logger = slog.New(slog.NewTextHandler(c.t.Output(), nil)).
 		With("node", c.config.Name)
+	resolved.Node.SetTestOptions(node.TestOptions{Dial: virtual.Dial, Clock: virtual.Clock})
 	c.server = must(server.Start(c.t.Context(), resolved, server.Options{Listeners: listeners}))
-	c.Client = must(httpclient.New(httpclient.Options{Endpoints: []string{c.config.Client}}))
+	c.Client = c.clientAs(httpclient.Options{})
+}
+
+// clientAs returns another client of the cluster, with the user and the tenant of o.
+func (c *cluster) clientAs(o httpclient.Options) *httpclient.Client {
+	o.Endpoints, o.Transport = []string{c.config.Client}, virtual.Transport(c.t)
+	return must(httpclient.New(o))
+}
+
+// send sends a request of HTTP as it is.
+func send(t *testing.T, req *http.Request) *http.Response {
+	return must((&http.Client{Transport: virtual.Transport(t)}).Do(req))
+}
+
+// dialGRPC returns a connection that the caller closes.
+func (c *cluster) dialGRPC() *grpc.ClientConn {
+	return must(grpc.NewClient("passthrough:///"+c.config.Client,
+		grpc.WithContextDialer(virtual.Dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials())))
 }
 
 func (c *cluster) launch() error {

@@ -2,42 +2,43 @@ package server_test
 
 import (
 	"io"
-	"net"
 	"os"
 	"sync"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // heldWriter waits with each write while a mutex is locked.
 type heldWriter struct {
 	io.Writer
-	hold *sync.RWMutex
+	// hold is a lock. A mutex would keep the virtual time from passing.
+	hold chan struct{}
 }
 
 func (w heldWriter) Write(p []byte) (int, error) {
-	w.hold.RLock()
-	defer w.hold.RUnlock()
+	w.hold <- struct{}{}
+	<-w.hold
 	return w.Writer.Write(p)
 }
 
 // lateFollower starts a follower. It hears of a transaction that is passed to commit only after the
 // source has compacted at its revision.
 func lateFollower(t *testing.T, a *cluster) (b *cluster, commit func(...kv.Op) kv.Revision) {
-	var hold sync.RWMutex
+	hold := make(chan struct{}, 1)
 	var proxy sync.WaitGroup
-	l, address := must(net.Listen("tcp", "127.0.0.1:0")), a.config.Client
+	l, address := virtual.Listen(virtual.Address()), a.config.Client
 	t.Cleanup(func() { _ = l.Close(); proxy.Wait() })
 	proxy.Go(func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			out, err := net.Dial("tcp", address)
+			out, err := virtual.Dial(t.Context(), address)
 			if err != nil {
 				_ = in.Close()
 				continue
 			}
 			proxy.Go(func() { _, _ = io.Copy(out, in); _ = out.Close() })
-			proxy.Go(func() { _, _ = io.Copy(heldWriter{in, &hold}, out); _ = in.Close() })
+			proxy.Go(func() { _, _ = io.Copy(heldWriter{in, hold}, out); _ = in.Close() })
 		}
 	})
 	b = newCluster(t, "b")
@@ -45,8 +46,8 @@ func lateFollower(t *testing.T, a *cluster) (b *cluster, commit func(...kv.Op) k
 	return b.start(), func(ops ...kv.Op) kv.Revision {
 		current := a.put("current")
 		b.read(b.watch(current), current)
-		hold.Lock()
-		defer hold.Unlock()
+		hold <- struct{}{}
+		defer func() { <-hold }()
 		rev := must(a.Txn(t.Context(), kv.TxnRequest{Success: ops})).Revision
 		must(a.Compact(t.Context(), rev))
 		return rev
@@ -54,7 +55,10 @@ func lateFollower(t *testing.T, a *cluster) (b *cluster, commit func(...kv.Op) k
 }
 
 func TestKeyChangesTwiceBeforeCompaction(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testKeyChangesTwiceBeforeCompaction)
+}
+
+func testKeyChangesTwiceBeforeCompaction(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("x")
 	b, commit := lateFollower(t, a)
@@ -81,7 +85,10 @@ func TestKeyChangesTwiceBeforeCompaction(t *testing.T) {
 
 // TestRestoreLooksLikeKeyChangedTwice has two histories that a reconnect can't tell apart.
 func TestRestoreLooksLikeKeyChangedTwice(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestoreLooksLikeKeyChangedTwice)
+}
+
+func testRestoreLooksLikeKeyChangedTwice(t *testing.T) {
 	a, backup := newCluster(t, "a").start(), t.TempDir()
 	for _, key := range []string{"1", "2", "3"} { // more than the first page
 		must(kv.Put(t.Context(), a, kv.PutRequest{Key: []byte(key), Value: make([]byte, 1<<20)}))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // issue makes an authority, and a server's certificate that it has signed.
@@ -22,7 +23,10 @@ func issue(t *testing.T) (authority []byte, server certs.Files) {
 
 // The open connection still works when the two sides no longer agree on the authority.
 func TestStandbyReadsItsAuthorityAgain(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbyReadsItsAuthorityAgain)
+}
+
+func testStandbyReadsItsAuthorityAgain(t *testing.T) {
 	a, b := tenantHost{cluster: newCluster(t, "a")}, tenantHost{cluster: newCluster(t, "b")}
 	b.config.FollowCerts.Authority = filepath.Join(t.TempDir(), "ca.crt")
 	changeAuthority := func() {
@@ -40,8 +44,9 @@ func TestStandbyReadsItsAuthorityAgain(t *testing.T) {
 	b.awaitPromotable()
 }
 
-func TestStandbyReadsItsUserAgain(t *testing.T) {
-	t.Parallel()
+func TestStandbyReadsItsUserAgain(t *testing.T) { virtual.Test(t, testStandbyReadsItsUserAgain) }
+
+func testStandbyReadsItsUserAgain(t *testing.T) {
 	a, b := newTenantHost(t, "a"), tenantHost{cluster: newCluster(t, "b")}
 	b.config.FollowUserFile = filepath.Join(t.TempDir(), "user")
 	write := func(password string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func (c *cluster) awaitSource(want kv.SourceFence) {
@@ -70,20 +71,24 @@ func (c *cluster) returnAsStandbyOf(primary *cluster) {
 	c.requireLostWriteSaved()
 }
 
-func TestRepairedPrimariesFollow(t *testing.T) {
-	t.Parallel()
+func TestRepairedPrimariesFollow(t *testing.T) { virtual.Test(t, testRepairedPrimariesFollow) }
+
+func testRepairedPrimariesFollow(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	a.loseTo(b)
 	a.returnAsStandbyOf(b)
 	b.awaitSource(kv.SourceFollows)
 	b.loseTo(a)
-	b.config.Client = "127.0.0.1:0" // so a can't fence it, and its follow is the old one
+	b.config.Client = virtual.Address() // so a can't fence it, and its follow is the old one
 	b.returnAsStandbyOf(a)
 }
 
 func TestRecoveredPrimaryFollowsRecoveredSuccessor(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRecoveredPrimaryFollowsRecoveredSuccessor)
+}
+
+func testRecoveredPrimaryFollowsRecoveredSuccessor(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("shared")
 	b := newCluster(t, "b").follows(a).start()
@@ -95,8 +100,9 @@ func TestRecoveredPrimaryFollowsRecoveredSuccessor(t *testing.T) {
 	b.awaitSource(kv.SourceFollows)
 }
 
-func TestSplitPrimarySavesItsKeys(t *testing.T) {
-	t.Parallel()
+func TestSplitPrimarySavesItsKeys(t *testing.T) { virtual.Test(t, testSplitPrimarySavesItsKeys) }
+
+func testSplitPrimarySavesItsKeys(t *testing.T) {
 	a := newCluster(t, "a")
 	a.config.InitialShards = 2
 	b := newCluster(t, "b").follows(a.start()).start()
@@ -115,8 +121,9 @@ func TestSplitPrimarySavesItsKeys(t *testing.T) {
 	a.start().requireEqual(b, b.put("new"))
 }
 
-func TestFencedWatchesEnd(t *testing.T) {
-	t.Parallel()
+func TestFencedWatchesEnd(t *testing.T) { virtual.Test(t, testFencedWatchesEnd) }
+
+func testFencedWatchesEnd(t *testing.T) {
 	a, h := newCluster(t, "a").start(), newTenantHost(t, "h")
 	shop := h.create("shop", kvjson.TenantChange{})
 	b := newCluster(t, "b").follows(a).start()
@@ -140,8 +147,9 @@ func TestFencedWatchesEnd(t *testing.T) {
 	}
 }
 
-func TestOwnWatchIsNoClient(t *testing.T) {
-	t.Parallel()
+func TestOwnWatchIsNoClient(t *testing.T) { virtual.Test(t, testOwnWatchIsNoClient) }
+
+func testOwnWatchIsNoClient(t *testing.T) {
 	a, b := newCluster(t, "a").start(), newCluster(t, "b")
 	b.config.Follow = []string{a.config.Client, newBalancer(t, a.config.Client).address}
 	defer b.stop() // before the balancer
@@ -152,8 +160,9 @@ func TestOwnWatchIsNoClient(t *testing.T) {
 	})
 }
 
-func TestOldAddressLeadsElsewhere(t *testing.T) {
-	t.Parallel()
+func TestOldAddressLeadsElsewhere(t *testing.T) { virtual.Test(t, testOldAddressLeadsElsewhere) }
+
+func testOldAddressLeadsElsewhere(t *testing.T) {
 	a, other := newCluster(t, "a").start(), newCluster(t, "other")
 	b := newCluster(t, "b").follows(a).start()
 	b.promote(follow.Request{})
@@ -172,8 +181,9 @@ func TestOldAddressLeadsElsewhere(t *testing.T) {
 	b.awaitSource(kv.SourceGone)
 }
 
-func TestVerdictTurnsBad(t *testing.T) {
-	t.Parallel()
+func TestVerdictTurnsBad(t *testing.T) { virtual.Test(t, testVerdictTurnsBad) }
+
+func testVerdictTurnsBad(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	newCluster(t, "c").follows(b).start().awaitObstacle("can't be fenced")
@@ -192,13 +202,14 @@ func TestVerdictTurnsBad(t *testing.T) {
 }
 
 func (c *cluster) metrics() string {
-	resp := must(http.Get("http://" + c.config.Client + "/metrics"))
+	resp := send(c.t, must(http.NewRequest("GET", "http://"+c.config.Client+"/metrics", nil)))
 	defer func() { _ = resp.Body.Close() }()
 	return string(must(io.ReadAll(resp.Body)))
 }
 
-func TestStrayStopsPromotion(t *testing.T) {
-	t.Parallel()
+func TestStrayStopsPromotion(t *testing.T) { virtual.Test(t, testStrayStopsPromotion) }
+
+func testStrayStopsPromotion(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	b.stop()
@@ -213,7 +224,10 @@ func TestStrayStopsPromotion(t *testing.T) {
 }
 
 func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testBumpedOldSourceIsFencedOnRequest)
+}
+
+func testBumpedOldSourceIsFencedOnRequest(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	a.loseTo(b)
@@ -225,8 +239,9 @@ func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {
 	a.awaitState(kv.Fenced)
 }
 
-func TestOldSourceDeniesAccess(t *testing.T) {
-	t.Parallel()
+func TestOldSourceDeniesAccess(t *testing.T) { virtual.Test(t, testOldSourceDeniesAccess) }
+
+func testOldSourceDeniesAccess(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	b.stop()

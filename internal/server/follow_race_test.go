@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -12,12 +11,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // sourceProxy stands between a follower and its source.
@@ -29,9 +28,8 @@ type sourceProxy struct {
 }
 
 func (c *cluster) followsThrough(p *sourceProxy, source *cluster) *cluster {
-	p.to = must(grpc.NewClient(source.config.Client,
-		grpc.WithTransportCredentials(insecure.NewCredentials())))
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	p.to = source.dialGRPC()
+	listener := virtual.Listen(virtual.Address())
 	proxy := grpc.NewServer(grpc.UnknownServiceHandler(p.serve))
 	go func() { _ = proxy.Serve(listener) }()
 	c.t.Cleanup(func() { proxy.Stop(); _ = p.to.Close() })
@@ -64,7 +62,10 @@ func (p *sourceProxy) serve(_ any, in grpc.ServerStream) error {
 }
 
 func TestSourceCompactsDuringPastRead(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testSourceCompactsDuringPastRead)
+}
+
+func testSourceCompactsDuringPastRead(t *testing.T) {
 	a, b := newCluster(t, "a").start(), newCluster(t, "b")
 	at, head := a.put("x"), a.put("x")
 	p := &sourceProxy{intercept: func(method string, request, _ []byte) {
@@ -82,8 +83,9 @@ func TestSourceCompactsDuringPastRead(t *testing.T) {
 	}
 }
 
-func TestSourceCompactsDuringCopy(t *testing.T) {
-	t.Parallel()
+func TestSourceCompactsDuringCopy(t *testing.T) { virtual.Test(t, testSourceCompactsDuringCopy) }
+
+func testSourceCompactsDuringCopy(t *testing.T) {
 	a, p, sent := newCluster(t, "a").start(), new(sourceProxy), make(chan struct{})
 	a.put("x")
 	markSent := sync.OnceFunc(func() { close(sent) })
@@ -111,7 +113,10 @@ func TestSourceCompactsDuringCopy(t *testing.T) {
 
 // Between two watches, a compaction could make the follower start over.
 func TestCancelKeepsTheWatchOfTheSource(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCancelKeepsTheWatchOfTheSource)
+}
+
+func testCancelKeepsTheWatchOfTheSource(t *testing.T) {
 	a, b := newCluster(t, "a").start(), newCluster(t, "b")
 	var fenced atomic.Bool
 	p := &sourceProxy{intercept: func(method string, _, response []byte) {

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // stopAndRestore replaces the cluster's directory by a restored backup.
@@ -40,7 +41,10 @@ func (c *cluster) awaitDoubt(text string) {
 }
 
 func TestStandbySavesTenantWhoseIDWasReused(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbySavesTenantWhoseIDWasReused)
+}
+
+func testStandbySavesTenantWhoseIDWasReused(t *testing.T) {
 	a, earlier := newTenantHost(t, "a"), t.TempDir()
 	a.create("shop", kvjson.TenantChange{})
 	a.stop()
@@ -54,7 +58,7 @@ func TestStandbySavesTenantWhoseIDWasReused(t *testing.T) {
 	b.awaitObstacle(a.config.Client)
 
 	address := a.config.Client
-	a.config.Dir, a.config.Client = earlier, "127.0.0.1:0" // unseen by b
+	a.config.Dir, a.config.Client = earlier, virtual.Address() // unseen by b
 	a.start()
 	a.root = a.as("root", "")
 	a.create("probe", kvjson.TenantChange{})
@@ -68,7 +72,10 @@ func TestStandbySavesTenantWhoseIDWasReused(t *testing.T) {
 }
 
 func TestRestoredPrimaryHeedsRefusal(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestoredPrimaryHeedsRefusal)
+}
+
+func testRestoredPrimaryHeedsRefusal(t *testing.T) {
 	a, b := newTenantHost(t, "a"), newTenantHost(t, "b")
 	a.stopAndRestore()
 	a.config.Follow = []string{b.config.Client}
@@ -76,7 +83,10 @@ func TestRestoredPrimaryHeedsRefusal(t *testing.T) {
 }
 
 func TestOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testOnlyFirstStartAfterRestoreServesUnanswered)
+}
+
+func testOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
 	a, b := newTenantHost(t, "a"), newTenantHost(t, "b")
 	a.create("shop", kvjson.TenantChange{})
 	b.stop()
@@ -95,7 +105,10 @@ func TestOnlyFirstStartAfterRestoreServesUnanswered(t *testing.T) {
 }
 
 func TestNodeWithFollowJoinsRestoredCluster(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testNodeWithFollowJoinsRestoredCluster)
+}
+
+func testNodeWithFollowJoinsRestoredCluster(t *testing.T) {
 	a, gone := newTenantHost(t, "a"), newCluster(t, "gone").start()
 	a.root.put("kept")
 	a.stopAndRestore()
@@ -119,7 +132,10 @@ func switchedPair(t *testing.T) (a, b *cluster) {
 }
 
 func TestRecoveredPrimaryFollowsWithoutSharedKeys(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRecoveredPrimaryFollowsWithoutSharedKeys)
+}
+
+func testRecoveredPrimaryFollowsWithoutSharedKeys(t *testing.T) {
 	a, b := switchedPair(t)
 	a.loseTo(b)
 	must(repair.Recover(a.config.Dir))
@@ -140,8 +156,7 @@ func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
 			a.requireLostWriteSaved()
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			a, b := switchedPair(t)
 			a.loseTo(b)
 			b.stop()
@@ -159,7 +174,10 @@ func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
 }
 
 func TestRestartedPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestartedPrimaryKeepsItsKeysAfterDrill)
+}
+
+func testRestartedPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
 	a, b := switchedPair(t)
 	a.loseTo(b)
 	b.stop()
@@ -184,7 +202,10 @@ func (c *cluster) missSwitch(to *cluster) {
 }
 
 func TestPrimaryThatMissedItsFenceFollows(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testPrimaryThatMissedItsFenceFollows)
+}
+
+func testPrimaryThatMissedItsFenceFollows(t *testing.T) {
 	a, b := switchedPair(t)
 	a.missSwitch(b)
 	a.start().awaitObstacle("")
@@ -192,7 +213,10 @@ func TestPrimaryThatMissedItsFenceFollows(t *testing.T) {
 }
 
 func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testPrimaryHeedsSuccessorOfSuccessor)
+}
+
+func testPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	a.loseTo(b)
@@ -209,11 +233,13 @@ func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
 	a.requireLostWriteSaved()
 }
 
-func TestOldPrimaryDropsNoSpace(t *testing.T) {
-	t.Parallel()
+func TestOldPrimaryDropsNoSpace(t *testing.T) { virtual.Test(t, testOldPrimaryDropsNoSpace) }
+
+func testOldPrimaryDropsNoSpace(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	client := must(etcdclient.New(etcdclient.Options{
+		Dial:      virtual.Dial,
 		Endpoints: []string{"http://" + a.config.Client},
 	}))
 	defer client.Close()
@@ -225,8 +251,9 @@ func TestOldPrimaryDropsNoSpace(t *testing.T) {
 	a.put("there is room")
 }
 
-func TestRecoveredStandbyIsForced(t *testing.T) {
-	t.Parallel()
+func TestRecoveredStandbyIsForced(t *testing.T) { virtual.Test(t, testRecoveredStandbyIsForced) }
+
+func testRecoveredStandbyIsForced(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("shared")
 	b := newCluster(t, "b").follows(a).start()
@@ -253,6 +280,7 @@ func (c *cluster) awaitFenced() {
 // disarm is etcdctl alarm disarm, as a user or without one.
 func (c *cluster) disarm(user string) {
 	client := must(etcdclient.New(etcdclient.Options{
+		Dial:      virtual.Dial,
 		Endpoints: []string{"http://" + c.config.Client}, User: user, Password: hostPassword,
 	}))
 	defer client.Close()
@@ -262,10 +290,12 @@ func (c *cluster) disarm(user string) {
 }
 
 // A promoted cluster fences its old source by itself, and an operator may ask for that meanwhile.
-func TestFenceIsRaisedTwiceAtOnce(t *testing.T) {
-	t.Parallel()
+func TestFenceIsRaisedTwiceAtOnce(t *testing.T) { virtual.Test(t, testFenceIsRaisedTwiceAtOnce) }
+
+func testFenceIsRaisedTwiceAtOnce(t *testing.T) {
 	a := newCluster(t, "a").start()
 	client := must(etcdclient.New(etcdclient.Options{
+		Dial:      virtual.Dial,
 		Endpoints: []string{"http://" + a.config.Client},
 	}))
 	defer client.Close()
@@ -283,7 +313,10 @@ func TestFenceIsRaisedTwiceAtOnce(t *testing.T) {
 }
 
 func TestRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestoredPrimaryGoesOnBesideStaleSuccessor)
+}
+
+func testRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.root.put("shared")
 	b := a.standBy(newCluster(t, "b"))
@@ -306,7 +339,10 @@ func TestRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
 }
 
 func TestForceFencesTenantsThatMove(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testForceFencesTenantsThatMove)
+}
+
+func testForceFencesTenantsThatMove(t *testing.T) {
 	a, third := newTenantHost(t, "a"), newTenantHost(t, "third")
 	third.create("shop", kvjson.TenantChange{}).put("kept")
 	a.create("in", third.asSource("shop"))
@@ -340,7 +376,10 @@ func TestForceFencesTenantsThatMove(t *testing.T) {
 }
 
 func TestReadsAfterClaimAreNotStale(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReadsAfterClaimAreNotStale)
+}
+
+func testReadsAfterClaimAreNotStale(t *testing.T) {
 	a := newTenantHost(t, "a")
 	b := a.standBy(newCluster(t, "b"))
 	c := b.standBy(newCluster(t, "c"))

@@ -9,11 +9,15 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // A tenant may be restored every night. Its files must be of a kind of which new ones replace old.
 func TestRewindUsesUpNoLimitOfTheStandby(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRewindUsesUpNoLimitOfTheStandby)
+}
+
+func testRewindUsesUpNoLimitOfTheStandby(t *testing.T) {
 	a := newTenantHost(t, "a")
 	shop := a.create("shop", kvjson.TenantChange{})
 	good := shop.put("good")
@@ -24,7 +28,7 @@ func TestRewindUsesUpNoLimitOfTheStandby(t *testing.T) {
 	url := fmt.Sprintf("http://%s/v1/tenants/shop/rewind?revision=%d", a.config.Client, good)
 	req := must(http.NewRequestWithContext(t.Context(), http.MethodPost, url, nil))
 	req.SetBasicAuth("root", hostPassword)
-	resp := must(http.DefaultClient.Do(req))
+	resp := send(t, req)
 	if body := must(io.ReadAll(resp.Body)); resp.StatusCode != http.StatusOK {
 		t.Fatalf("%s: %s", resp.Status, body)
 	}

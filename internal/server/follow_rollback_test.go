@@ -7,10 +7,14 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestOldPrimaryKeepsKeysFromEmptySuccessor(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testOldPrimaryKeepsKeysFromEmptySuccessor)
+}
+
+func testOldPrimaryKeepsKeysFromEmptySuccessor(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("kept")
 	b := newCluster(t, "b").follows(a).start()
@@ -28,7 +32,10 @@ func TestOldPrimaryKeepsKeysFromEmptySuccessor(t *testing.T) {
 }
 
 func TestStandbyKeepsKeysFromCompactedRollback(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbyKeepsKeysFromCompactedRollback)
+}
+
+func testStandbyKeepsKeysFromCompactedRollback(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("old")
 	old := a.copyDir()
@@ -43,7 +50,10 @@ func TestStandbyKeepsKeysFromCompactedRollback(t *testing.T) {
 }
 
 func TestStandbyKeepsTenantFromRollback(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbyKeepsTenantFromRollback)
+}
+
+func testStandbyKeepsTenantFromRollback(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("old", kvjson.TenantChange{})
 	old := a.copyDir()

@@ -3,7 +3,6 @@ package server_test
 import (
 	"context"
 	"io"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // balancer passes each connection to the next of its targets.
@@ -21,7 +21,7 @@ type balancer struct {
 
 func newBalancer(t *testing.T, targets ...string) *balancer {
 	var running sync.WaitGroup
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := virtual.Listen(virtual.Address())
 	b := &balancer{address: l.Addr().String()}
 	b.targets.Store(&targets)
 	t.Cleanup(func() { _ = l.Close(); running.Wait() })
@@ -32,7 +32,7 @@ func newBalancer(t *testing.T, targets ...string) *balancer {
 				return
 			}
 			targets := *b.targets.Load()
-			out, err := net.Dial("tcp", targets[i%len(targets)])
+			out, err := virtual.Dial(t.Context(), targets[i%len(targets)])
 			if err != nil {
 				_ = in.Close()
 				continue
@@ -69,8 +69,7 @@ func TestStrayWhileSourceIsDown(t *testing.T) {
 		"is at revision 2":            {"same", "x"},
 		"has the source's cluster ID": {"same", "z y x"},
 	} {
-		t.Run(why, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, why, func(t *testing.T) {
 			a, stray := newCluster(t, "a"), newCluster(t, "a")
 			a.config.InitialClusterToken, stray.config.InitialClusterToken = "same", test.token
 			a.start().put("x", "y")
@@ -93,8 +92,9 @@ func TestStrayWhileSourceIsDown(t *testing.T) {
 	}
 }
 
-func TestStrayBehindLoadBalancer(t *testing.T) {
-	t.Parallel()
+func TestStrayBehindLoadBalancer(t *testing.T) { virtual.Test(t, testStrayBehindLoadBalancer) }
+
+func testStrayBehindLoadBalancer(t *testing.T) {
 	a, stray := newCluster(t, "a").start(), newCluster(t, "stray").start()
 	stray.put("x")
 	only, b := newBalancer(t, a.config.Client), newCluster(t, "b")
@@ -105,8 +105,9 @@ func TestStrayBehindLoadBalancer(t *testing.T) {
 	b.start().requireNoStartOver(a)
 }
 
-func TestEndpointsThatLeadBack(t *testing.T) {
-	t.Parallel()
+func TestEndpointsThatLeadBack(t *testing.T) { virtual.Test(t, testEndpointsThatLeadBack) }
+
+func testEndpointsThatLeadBack(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	c := newCluster(t, "c").follows(b).start()

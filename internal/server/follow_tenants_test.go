@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // hostPassword is that of all users of a tenantHost.
@@ -37,9 +38,9 @@ func newTenantHost(t *testing.T, name string) tenantHost {
 
 // as returns the cluster as a user sees it, who may choose a tenant.
 func (h tenantHost) as(user, tenant string) *cluster {
-	c := &cluster{t: h.t, config: h.config, Client: must(httpclient.New(httpclient.Options{
-		Endpoints: []string{h.config.Client}, User: user, Password: hostPassword, Tenant: tenant,
-	}))}
+	c := &cluster{t: h.t, config: h.config, Client: h.clientAs(httpclient.Options{
+		User: user, Password: hostPassword, Tenant: tenant,
+	})}
 	h.t.Cleanup(c.Close)
 	return c
 }
@@ -81,8 +82,9 @@ func wantRefusal(t *testing.T, err, sentinel error, text string) {
 	}
 }
 
-func TestTenantMovesInAndOut(t *testing.T) {
-	t.Parallel()
+func TestTenantMovesInAndOut(t *testing.T) { virtual.Test(t, testTenantMovesInAndOut) }
+
+func testTenantMovesInAndOut(t *testing.T) {
 	a, h := newCluster(t, "a").start(), newTenantHost(t, "h")
 	must(a.PutRole(t.Context(), kvjson.Role{Name: "stays"}))
 	shop := h.create("shop", a.asSource(""))
@@ -102,8 +104,9 @@ func TestTenantMovesInAndOut(t *testing.T) {
 	h.root.put("not fenced")
 }
 
-func TestTenantSwitchesAndBack(t *testing.T) {
-	t.Parallel()
+func TestTenantSwitchesAndBack(t *testing.T) { virtual.Test(t, testTenantSwitchesAndBack) }
+
+func testTenantSwitchesAndBack(t *testing.T) {
 	ctx, h := t.Context(), newTenantHost(t, "h")
 	a, other := h.create("a", kvjson.TenantChange{}), h.create("other", kvjson.TenantChange{})
 	a.put("x", "y", "x")
@@ -128,7 +131,10 @@ func TestTenantSwitchesAndBack(t *testing.T) {
 }
 
 func TestFollowingTenantHasItsQuota(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testFollowingTenantHasItsQuota)
+}
+
+func testFollowingTenantHasItsQuota(t *testing.T) {
 	ctx, a, h := t.Context(), newCluster(t, "a").start(), newTenantHost(t, "h")
 	large := kv.PutRequest{Key: []byte("large"), Value: make([]byte, 100_000)}
 	must(kv.Put(ctx, a, large))
@@ -152,8 +158,9 @@ func TestFollowingTenantHasItsQuota(t *testing.T) {
 	shop.put("more")
 }
 
-func TestRefusedSources(t *testing.T) {
-	t.Parallel()
+func TestRefusedSources(t *testing.T) { virtual.Test(t, testRefusedSources) }
+
+func testRefusedSources(t *testing.T) {
 	ctx, h := t.Context(), newTenantHost(t, "h")
 	h.create("shop", kvjson.TenantChange{})
 	user := h.as("shop", "")
@@ -174,7 +181,10 @@ func TestRefusedSources(t *testing.T) {
 }
 
 func TestForwardedWritesCountAsBytes(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testForwardedWritesCountAsBytes)
+}
+
+func testForwardedWritesCountAsBytes(t *testing.T) {
 	ctx, a, h := t.Context(), newCluster(t, "a").start(), newTenantHost(t, "h")
 	change := a.asSource("")
 	change.Share = &kv.Share{BytesPerSecond: 2000}

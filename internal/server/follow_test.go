@@ -18,17 +18,20 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-func TestFollowerConforms(t *testing.T) {
-	suite.SkipUnlessLong(t)
+func TestFollowerConforms(t *testing.T) { virtual.Test(t, testFollowerConforms) }
+
+func testFollowerConforms(t *testing.T) {
 	follower := newCluster(t, "b").follows(newCluster(t, "a").start()).start()
 	kvtest.Walk(t, follower, 1)
 }
 
 // TestHistoryIsTheSources has revisions that take several log entries, also in the snapshot.
-func TestHistoryIsTheSources(t *testing.T) {
-	t.Parallel()
+func TestHistoryIsTheSources(t *testing.T) { virtual.Test(t, testHistoryIsTheSources) }
+
+func testHistoryIsTheSources(t *testing.T) {
 	a := newCluster(t, "a").start()
 	putAndDeleteMany := func() {
 		for i := range suite.Size(5, 45) {
@@ -61,9 +64,9 @@ func TestHistoryIsTheSources(t *testing.T) {
 }
 
 func TestPromotionUnderWrites(t *testing.T) {
+	t.Parallel()
 	for _, shards := range [][][]byte{nil, {[]byte("2")}} {
-		t.Run(fmt.Sprint(len(shards)+1, " shards"), func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, fmt.Sprint(len(shards)+1, " shards"), func(t *testing.T) {
 			a := newCluster(t, "a")
 			a.config.SplitAt = shards
 			promoteUnderWrites(t, a.start(), newCluster(t, "b").follows(a).start())
@@ -105,8 +108,9 @@ func promoteUnderWrites(t *testing.T, a, b *cluster) {
 	}
 }
 
-func TestSwitchAndBack(t *testing.T) {
-	t.Parallel()
+func TestSwitchAndBack(t *testing.T) { virtual.Test(t, testSwitchAndBack) }
+
+func testSwitchAndBack(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	ended := must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 600})).ID
@@ -123,8 +127,9 @@ func TestSwitchAndBack(t *testing.T) {
 	b.requireEqual(a, kv.FirstRevision)
 }
 
-func TestForcedPromotion(t *testing.T) {
-	t.Parallel()
+func TestForcedPromotion(t *testing.T) { virtual.Test(t, testForcedPromotion) }
+
+func testForcedPromotion(t *testing.T) {
 	a := newCluster(t, "a").start()
 	last := a.put("kept")
 	b := newCluster(t, "b").follows(a).start()
@@ -156,8 +161,9 @@ func (c *cluster) awaitStartOver(why string) {
 	})
 }
 
-func TestSourceCompactsPast(t *testing.T) {
-	t.Parallel()
+func TestSourceCompactsPast(t *testing.T) { virtual.Test(t, testSourceCompactsPast) }
+
+func testSourceCompactsPast(t *testing.T) {
 	a := newCluster(t, "a").start()
 	a.put("deleted", "x")
 	b := newCluster(t, "b").follows(a).start()
@@ -176,8 +182,9 @@ func TestSourceCompactsPast(t *testing.T) {
 }
 
 // TestSourceIsRestored takes the follower back to lower revisions, and below its compaction.
-func TestSourceIsRestored(t *testing.T) {
-	t.Parallel()
+func TestSourceIsRestored(t *testing.T) { virtual.Test(t, testSourceIsRestored) }
+
+func testSourceIsRestored(t *testing.T) {
 	a, backup := newCluster(t, "a").start(), t.TempDir()
 	a.put("x")
 	a.stop()
@@ -223,15 +230,19 @@ func loseLastWrites(t *testing.T) (_, _ *cluster) {
 	return a.start(), b
 }
 
-func TestSourceSkipsLostWrites(t *testing.T) {
-	t.Parallel()
+func TestSourceSkipsLostWrites(t *testing.T) { virtual.Test(t, testSourceSkipsLostWrites) }
+
+func testSourceSkipsLostWrites(t *testing.T) {
 	a, b := loseLastWrites(t)
 	must(a.BumpRevision(t.Context(), 1000))
 	b.start().startOver("its keys differ")
 }
 
 func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testSourceDiffersBeforeItsLastWrite)
+}
+
+func testSourceDiffersBeforeItsLastWrite(t *testing.T) {
 	a, b := loseLastWrites(t)
 	a.put("y", "tick")
 	if _, err := b.start().Promote(t.Context(), follow.Request{}); err == nil {
@@ -240,8 +251,9 @@ func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
 	b.startOver("its keys differ")
 }
 
-func TestDryRunFindsDirectWriters(t *testing.T) {
-	t.Parallel()
+func TestDryRunFindsDirectWriters(t *testing.T) { virtual.Test(t, testDryRunFindsDirectWriters) }
+
+func testDryRunFindsDirectWriters(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b := newCluster(t, "b").follows(a).start()
 	var writer sync.WaitGroup
@@ -259,8 +271,9 @@ func TestDryRunFindsDirectWriters(t *testing.T) {
 	}
 }
 
-func TestOnlyOneFollowerIsPromoted(t *testing.T) {
-	t.Parallel()
+func TestOnlyOneFollowerIsPromoted(t *testing.T) { virtual.Test(t, testOnlyOneFollowerIsPromoted) }
+
+func testOnlyOneFollowerIsPromoted(t *testing.T) {
 	a := newCluster(t, "a").start()
 	b, c := newCluster(t, "b").follows(a).start(), newCluster(t, "c").follows(a).start()
 	b.promote(follow.Request{})
@@ -274,7 +287,10 @@ func TestOnlyOneFollowerIsPromoted(t *testing.T) {
 }
 
 func TestClusterWithKeysDoesNotFollow(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testClusterWithKeysDoesNotFollow)
+}
+
+func testClusterWithKeysDoesNotFollow(t *testing.T) {
 	a, b := newCluster(t, "a").start(), newCluster(t, "b").start()
 	b.put("own")
 	b.stop()
@@ -290,8 +306,9 @@ func TestClusterWithKeysDoesNotFollow(t *testing.T) {
 
 // TestFollowsRareWrites: negative leases and keys that a revision changes twice are copied from the
 // snapshot, and replayed from the watch.
-func TestFollowsRareWrites(t *testing.T) {
-	t.Parallel()
+func TestFollowsRareWrites(t *testing.T) { virtual.Test(t, testFollowsRareWrites) }
+
+func testFollowsRareWrites(t *testing.T) {
 	a := newCluster(t, "a").start()
 	write := func(leases ...kv.LeaseID) {
 		for _, id := range leases {
@@ -314,8 +331,9 @@ func TestFollowsRareWrites(t *testing.T) {
 }
 
 // TestReplayedLeasesAreSound: no shard is told of them, not even one that is split off later.
-func TestReplayedLeasesAreSound(t *testing.T) {
-	t.Parallel()
+func TestReplayedLeasesAreSound(t *testing.T) { virtual.Test(t, testReplayedLeasesAreSound) }
+
+func testReplayedLeasesAreSound(t *testing.T) {
 	a := newCluster(t, "a").start()
 	lease := must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 600})).ID
 	must(a.tryPut("a", lease))

@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func (c *cluster) revisionAt(t time.Time) kv.Revision {
@@ -35,7 +36,10 @@ func (h tenantHost) writeAround(user string) moment {
 
 // The standby replays all of these writes later: some in its first copy, some after an outage.
 func TestStandbyHasTheTimesOfItsSource(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbyHasTheTimesOfItsSource)
+}
+
+func testStandbyHasTheTimesOfItsSource(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{})
 	moments := []moment{a.writeAround("root"), a.writeAround("shop")}

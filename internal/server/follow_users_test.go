@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func (c *cluster) addRoot(name string) {
@@ -25,9 +26,9 @@ func (c *cluster) addRoot(name string) {
 }
 
 func TestSourceLosesOnlyUsers(t *testing.T) {
+	t.Parallel()
 	for name, added := range map[string][]string{"lower revision": nil, "same revision": {"bob"}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			a, backup := newCluster(t, "a").start(), t.TempDir()
 			a.put("x")
 			a.stop()
@@ -37,7 +38,7 @@ func TestSourceLosesOnlyUsers(t *testing.T) {
 			a.start().addRoot("eve")
 			b, address := newCluster(t, "b").follows(a).start(), a.config.Client
 			a.stop()
-			a.config.Dir, a.config.Client = backup, "127.0.0.1:0" // where b does not see it
+			a.config.Dir, a.config.Client = backup, virtual.Address() // where b does not see it
 			a.start()
 			for _, user := range added {
 				a.addRoot(user)
@@ -74,9 +75,9 @@ func (c *cluster) restartIn(dir string) {
 }
 
 func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
+	t.Parallel()
 	for name, lost := range map[string][]string{"same keys": nil, "start-over": {"y"}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			ctx, a := t.Context(), tenantHost{cluster: newCluster(t, "a").start()}
 			a.put("x")
 			a.addRoot("root")
@@ -109,7 +110,10 @@ func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
 }
 
 func TestSourceIsRestoredBeforeItsFirstWrites(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testSourceIsRestoredBeforeItsFirstWrites)
+}
+
+func testSourceIsRestoredBeforeItsFirstWrites(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{QuotaBytes: new(int64(5e6))})
 	earlier := a.copyDir()

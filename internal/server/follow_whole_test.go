@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // standBy starts a cluster as the standby of h.
@@ -69,7 +70,10 @@ func (h tenantHost) awaitPromotable() {
 }
 
 func TestStandbySwitchesWithTenantsAndBack(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbySwitchesWithTenantsAndBack)
+}
+
+func testStandbySwitchesWithTenantsAndBack(t *testing.T) {
 	ctx, a := t.Context(), newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{}).put("of", "an", "earlier", "tenant")
 	b := a.standBy(newCluster(t, "b"))
@@ -120,7 +124,10 @@ func TestStandbySwitchesWithTenantsAndBack(t *testing.T) {
 }
 
 func TestRepairedPrimaryKeepsItsTenants(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRepairedPrimaryKeepsItsTenants)
+}
+
+func testRepairedPrimaryKeepsItsTenants(t *testing.T) {
 	a := newTenantHost(t, "a")
 	shop := a.create("shop", kvjson.TenantChange{})
 	shop.put("kept")
@@ -144,7 +151,10 @@ func TestRepairedPrimaryKeepsItsTenants(t *testing.T) {
 }
 
 func TestStandbyKeepsTenantsFromEmptySource(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStandbyKeepsTenantsFromEmptySource)
+}
+
+func testStandbyKeepsTenantsFromEmptySource(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{}).put("kept")
 	b := a.standBy(newCluster(t, "b"))
@@ -161,12 +171,14 @@ func TestStandbyKeepsTenantsFromEmptySource(t *testing.T) {
 	b.awaitKeys("shop", "", 1)
 }
 
-func TestCallsOfStandbys(t *testing.T) {
-	t.Parallel()
+func TestCallsOfStandbys(t *testing.T) { virtual.Test(t, testCallsOfStandbys) }
+
+func testCallsOfStandbys(t *testing.T) {
 	ctx, h := t.Context(), newTenantHost(t, "h")
 	h.claim("app")
 	dial := func(user string, standby bool) *etcdclient.Client {
 		c := must(etcdclient.New(etcdclient.Options{
+			Dial:      virtual.Dial,
 			Endpoints: []string{"http://" + h.config.Client}, User: user, Password: hostPassword,
 			Standby: standby,
 		}))

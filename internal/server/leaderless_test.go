@@ -8,6 +8,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestCutOffNodeServesWhatItHas: it sends past events, but decides no compare. The watch goes on
@@ -33,9 +35,9 @@ func testCutOff(t *testing.T, shards int) {
 		return resp.Header.Revision
 	}
 	before := put()
-	advance(time.Second)
-	d.cut.Store(true)
-	advance(5 * time.Second)
+	virtual.Wait(time.Second)
+	d.link.IsCut.Store(true)
+	virtual.Wait(5 * time.Second)
 
 	// A stale answer would tell a client that it still holds a lock.
 	txn, err := pb.NewKVClient(d.conns[2]).Txn(ctx, &pb.TxnRequest{
@@ -61,7 +63,7 @@ func testCutOff(t *testing.T, shards int) {
 		}
 	}
 	wantEvent(before)
-	d.cut.Store(false)
-	advance(5 * time.Second)
+	d.link.IsCut.Store(false)
+	virtual.Wait(5 * time.Second)
 	wantEvent(put())
 }

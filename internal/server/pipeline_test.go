@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // checkPipelined sends requests without waiting for answers, in a burst and then in a steady flow.
@@ -24,7 +26,7 @@ func checkPipelined[Req, Resp any](
 			for i := range count {
 				sent <- time.Now()
 				_ = stream.Send(request(i)) // Recv has the error
-				advance(span / time.Duration(count))
+				virtual.Wait(span / time.Duration(count))
 			}
 		}()
 		var slowest time.Duration
@@ -53,6 +55,7 @@ func TestKeepAlivesArePipelined(t *testing.T) {
 			checkPipelined(t, stream, 500, 1+i, func(i int) *pb.LeaseKeepAliveRequest {
 				return &pb.LeaseKeepAliveRequest{ID: lease.ID + int64(i%2)} // half are unknown
 			})
+			virtual.Wait(2 * time.Minute) // connections that are active in one minute take turns
 		}
 	})
 }

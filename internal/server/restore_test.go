@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func (c *cluster) backUp() (file []byte) {
@@ -47,8 +48,9 @@ func (c *cluster) startOverAs(client *cluster, reason string) {
 	c.awaitStartOver(reason)
 }
 
-func TestRestoresNeverGoBack(t *testing.T) {
-	t.Parallel()
+func TestRestoresNeverGoBack(t *testing.T) { virtual.Test(t, testRestoresNeverGoBack) }
+
+func testRestoresNeverGoBack(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{}).put("kept")
 	file, seen := a.root.backUp(), map[string]kv.Revision{}
@@ -78,6 +80,7 @@ func TestRestoresNeverGoBack(t *testing.T) {
 }
 
 func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
+	t.Parallel()
 	for name, replace := range map[string]func(a *cluster, file []byte){
 		"empty": func(a *cluster, _ []byte) {
 			a.stop()
@@ -89,8 +92,7 @@ func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
 			must(repair.Recover(a.config.Dir))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			a := newCluster(t, "a").start()
 			file, b := a.backUp(), newCluster(t, "b").follows(a).start()
 			b.put("kept")
@@ -117,7 +119,10 @@ func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
 }
 
 func TestReadOnlyRestoreReachesNothing(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReadOnlyRestoreReachesNothing)
+}
+
+func testReadOnlyRestoreReachesNothing(t *testing.T) {
 	a, backups := newCluster(t, "a").start(), t.TempDir()
 	lease := must(a.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 60})).ID
 	at := must(a.tryPut("shared", lease))
@@ -152,7 +157,10 @@ func TestReadOnlyRestoreReachesNothing(t *testing.T) {
 }
 
 func TestReadOnlyRestoreKeepsUsersAndTenants(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReadOnlyRestoreKeepsUsersAndTenants)
+}
+
+func testReadOnlyRestoreKeepsUsersAndTenants(t *testing.T) {
 	a := newTenantHost(t, "a")
 	a.create("shop", kvjson.TenantChange{}).put("kept")
 	a.restore(a.root.backUp(), repair.Backup{ReadOnly: true}).start()

@@ -18,9 +18,14 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestPrefixKeepsItsHistoryAndLeases(t *testing.T) {
+	virtual.Test(t, testPrefixKeepsItsHistoryAndLeases)
+}
+
+func testPrefixKeepsItsHistoryAndLeases(t *testing.T) {
 	l, keys := newLandlord(t), kv.PrefixRange([]byte("/a/"))
 	root, _ := l.signIn("root")
 	l.put("/a/2", "/a/1", "/b/1", "/a/3", "/a/1", "/b/2") // revisions 2 to 7
@@ -59,6 +64,10 @@ func TestPrefixKeepsItsHistoryAndLeases(t *testing.T) {
 }
 
 func TestLeaseOnBothSidesStopsClaim(t *testing.T) {
+	virtual.Test(t, testLeaseOnBothSidesStopsClaim)
+}
+
+func testLeaseOnBothSidesStopsClaim(t *testing.T) {
 	l := newLandlordWith(t, false)
 	lease := must(l.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 600}))
 	for _, key := range []string{"/a/1", "/b/1"} {
@@ -81,7 +90,9 @@ func TestLeaseOnBothSidesStopsClaim(t *testing.T) {
 }
 
 // A waiter keeps its place. Root can't use the tenant's copy of a lease, which it would not renew.
-func TestLockAcrossClaim(t *testing.T) {
+func TestLockAcrossClaim(t *testing.T) { virtual.Test(t, testLockAcrossClaim) }
+
+func testLockAcrossClaim(t *testing.T) {
 	l := newLandlordWith(t, false)
 	l.addPrefix("a")
 	user, _ := l.signIn("a")
@@ -112,7 +123,9 @@ func TestLockAcrossClaim(t *testing.T) {
 }
 
 // The next user of a prefix reads nothing of the last, whether it gets a tenant or not.
-func TestHistoryOfDeletedTenant(t *testing.T) {
+func TestHistoryOfDeletedTenant(t *testing.T) { virtual.Test(t, testHistoryOfDeletedTenant) }
+
+func testHistoryOfDeletedTenant(t *testing.T) {
 	l, keys := newLandlordWith(t, false), kv.PrefixRange([]byte("/a/"))
 	claim := kvjson.TenantRequest{Name: "a", Prefix: "/a/"}
 	l.put("/a/secret", "/b/1") // revisions 2 and 3; 4 deletes the old copy
@@ -126,9 +139,7 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 	lastWrite := kv.TxnRequest{Compares: []kv.Compare{
 		{Key: []byte("/a/secret"), Target: kv.CompareMod, Number: 4, Tombstone: true},
 	}}
-	client := must(httpclient.New(httpclient.Options{
-		Endpoints: []string{l.config.Client}, User: "b", Password: "b",
-	}))
+	client := l.clientAs(httpclient.Options{User: "b", Password: "b"})
 	defer client.Close()
 	watch := func(from int64) (r *pb.WatchResponse) {
 		stream := must(pb.NewWatchClient(l.conn).Watch(next))
@@ -167,7 +178,9 @@ func TestHistoryOfDeletedTenant(t *testing.T) {
 	check("a new tenant")
 }
 
-func TestClaimWaitsForAnImport(t *testing.T) {
+func TestClaimWaitsForAnImport(t *testing.T) { virtual.Test(t, testClaimWaitsForAnImport) }
+
+func testClaimWaitsForAnImport(t *testing.T) {
 	l := newLandlord(t)
 	l.put(kv.ImportMarks, "/a/1")
 	l.addPrefix("a")
@@ -189,7 +202,9 @@ func TestClaimWaitsForAnImport(t *testing.T) {
 	must(l.Tenant(t.Context(), "a"))
 }
 
-func TestRefusedClaims(t *testing.T) {
+func TestRefusedClaims(t *testing.T) { virtual.Test(t, testRefusedClaims) }
+
+func testRefusedClaims(t *testing.T) {
 	l := newLandlordWith(t, false)
 	l.addPrefix("a")
 	for _, key := range []string{"/a/1", "/a/2"} {
@@ -219,7 +234,7 @@ func (l *landlord) get(user, path string) string {
 	url := "http://" + user + ":" + user + "@" + l.config.Client + path
 	req := must(http.NewRequestWithContext(l.t.Context(), http.MethodGet, url, nil))
 	req.Close = true
-	resp := must(http.DefaultClient.Do(req))
+	resp := send(l.t, req)
 	defer resp.Body.Close()
 	return string(must(io.ReadAll(resp.Body)))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // The names, keys and values of other tenants have the word secret. Their revisions and leases are
@@ -57,7 +58,9 @@ var tenantRoutes = regexp.MustCompile(`^\w+ /(read|write|update|delete)/` +
 // TestTenantIsolation makes every call of every protocol as a tenant. Those that are not listed
 // must be refused. No answer tells of another tenant, and none of these changes. The same holds for
 // root, if it names a tenant.
-func TestTenantIsolation(t *testing.T) {
+func TestTenantIsolation(t *testing.T) { virtual.Test(t, testTenantIsolation) }
+
+func testTenantIsolation(t *testing.T) {
 	l, ctx := newLandlord(t), t.Context()
 	l.addPrefix("secret")
 	l.addPrefix("ann")
@@ -247,7 +250,7 @@ func (l *landlord) callRoute(method, path, token, tenant string, body []byte) in
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set(kvjson.TenantHeader, tenant)
 	req.Close = true
-	resp := must(http.DefaultClient.Do(req))
+	resp := send(l.t, req)
 	defer resp.Body.Close()
 	if strings.HasSuffix(path, "/watch") || strings.HasSuffix(path, "/observe") {
 		body, _ = bufio.NewReader(resp.Body).ReadBytes('\n')

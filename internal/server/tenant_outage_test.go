@@ -6,18 +6,21 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
-	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // etcd's client gives up a lease whose renewals get no answer for its time to live. The tenant's
 // node restarts during the outage.
 func TestTenantRenewsWithoutTheSystemShard(t *testing.T) {
-	suite.SkipUnlessLong(t)
-	t.Parallel()
+	virtual.Test(t, testTenantRenewsWithoutTheSystemShard)
+}
+
+func testTenantRenewsWithoutTheSystemShard(t *testing.T) {
 	first, second := newCluster(t, "n1"), newCluster(t, "n2")
 	first.config.Replicas = 1
 	l := landlordOf(first.start())
@@ -35,6 +38,7 @@ func TestTenantRenewsWithoutTheSystemShard(t *testing.T) {
 	}
 	client := must(clientv3.New(clientv3.Config{
 		Endpoints: []string{second.config.Client}, Username: "shop", Password: "shop",
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(virtual.Dial)},
 	}))
 	defer client.Close()
 	const ttl = 15

@@ -10,13 +10,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // landlord is a cluster with prefix-tenants, whose client is root. Passwords equal the names.
@@ -36,15 +36,12 @@ func newLandlordWith(t *testing.T, prefixTenants bool) *landlord {
 // landlordOf enables authentication.
 func landlordOf(c *cluster) *landlord {
 	t := c.t
-	l := &landlord{c, must(grpc.NewClient(c.config.Client,
-		grpc.WithTransportCredentials(insecure.NewCredentials())))}
+	l := &landlord{c, c.dialGRPC()}
 	t.Cleanup(func() { _ = l.conn.Close() })
 	l.addUser("root")
 	must(0, c.SetAuth(t.Context(), true))
 	c.Close()
-	c.Client = must(httpclient.New(httpclient.Options{
-		Endpoints: []string{c.config.Client}, User: "root", Password: "root",
-	}))
+	c.Client = c.clientAs(httpclient.Options{User: "root", Password: "root"})
 	return l
 }
 
@@ -69,7 +66,9 @@ func (l *landlord) signIn(user string) (ctx context.Context, token string) {
 }
 
 // TestWatchesOfSeveralTenants: on root's one stream, each watch has its tenant's revisions.
-func TestWatchesOfSeveralTenants(t *testing.T) {
+func TestWatchesOfSeveralTenants(t *testing.T) { virtual.Test(t, testWatchesOfSeveralTenants) }
+
+func testWatchesOfSeveralTenants(t *testing.T) {
 	l := newLandlord(t)
 	l.addPrefix("a")
 	l.addPrefix("b")
@@ -108,7 +107,9 @@ func TestWatchesOfSeveralTenants(t *testing.T) {
 }
 
 // A tenant's backup has its name, except for the client of 0.3.0, which asks for trailers.
-func TestBackupForAnEarlierClient(t *testing.T) {
+func TestBackupForAnEarlierClient(t *testing.T) { virtual.Test(t, testBackupForAnEarlierClient) }
+
+func testBackupForAnEarlierClient(t *testing.T) {
 	l := newLandlord(t)
 	l.addPrefix("a")
 	for te, named := range map[string]bool{"": true, "trailers": false} {
@@ -116,7 +117,7 @@ func TestBackupForAnEarlierClient(t *testing.T) {
 		req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 		req.Header.Set("TE", te)
 		req.Close = true
-		resp := must(http.DefaultClient.Do(req))
+		resp := send(t, req)
 		sum := must(backup.Read("backup", resp.Body, backup.Sink{}))
 		if must(0, resp.Body.Close()); (sum.Owner != nil) != named {
 			t.Errorf("with TE %q, the owner is %+v", te, sum.Owner)

@@ -112,9 +112,9 @@ func TestWatchesNeedNoLeader(t *testing.T) {
 					began := time.Now()
 					createAndCancel(t, pb.NewWatchClient(d.conns[2]), put.Header.Revision)
 					if took := time.Since(began); took > limit {
-						t.Errorf("cut off %t: took %v", d.cut.Load(), took)
+						t.Errorf("cut off %t: took %v", d.link.IsCut.Load(), took)
 					}
-					d.cut.Store(true)
+					d.link.IsCut.Store(true)
 					time.Sleep(5 * time.Second)
 				}
 			})

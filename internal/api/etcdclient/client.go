@@ -18,6 +18,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +49,8 @@ type Options struct {
 	Temp string
 	// Guard says which cluster is the source. With nil it is the one on which the endpoints agree.
 	Guard follow.Guard
+	// Dial, unless nil, replaces TCP.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // Client implements follow.Source.

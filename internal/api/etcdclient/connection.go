@@ -25,11 +25,12 @@ import (
 type connection struct {
 	*grpc.ClientConn
 	sockets atomic.Uint64
+	options *Options
 }
 
 // newConnection does not block. The caller closes the connection.
 func newConnection(endpoint string, o *Options) (_ *connection, err error) {
-	c, security := new(connection), insecure.NewCredentials()
+	c, security := &connection{options: o}, insecure.NewCredentials()
 	scheme, address, _ := strings.Cut(endpoint, "://")
 	if scheme == "https" {
 		security = latestTLS{credentials.NewTLS(o.TLS), o}
@@ -57,7 +58,15 @@ func (c *connection) close() { _ = c.Close() } // it fails only if it is closed
 
 func (c *connection) dial(ctx context.Context, address string) (net.Conn, error) {
 	c.sockets.Add(1)
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+	return c.options.dial(ctx, "tcp", address)
+}
+
+// dial opens a socket to the source.
+func (o *Options) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if o.Dial != nil {
+		return o.Dial(ctx, address)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
 // socket returns the number of the open socket, or 0.

@@ -25,7 +25,9 @@ func (c *Client) Metrics(ctx context.Context) (sum follow.Metrics, _ error) {
 	if err != nil {
 		return sum, err
 	}
-	transport := &http.Transport{TLSClientConfig: now.TLS.Clone(), DisableKeepAlives: true}
+	transport := &http.Transport{
+		TLSClientConfig: now.TLS.Clone(), DisableKeepAlives: true, DialContext: c.options.dial,
+	}
 	last, counted := c.surveys.latest(), map[uint64]bool{}
 	for i, endpoint := range c.options.Endpoints {
 		node := last.channels[i].node

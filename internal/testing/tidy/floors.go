@@ -100,6 +100,7 @@ var floors = map[string]int{
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/fsync":     0,  // makes the names in a directory durable
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
+	"internal/testing/virtual":   1,  // virtual time, and a network in memory
 	"internal/testing/processes": 0,  // processes of tests
 	"internal/net/portmux":       0,  // protocols that share a port
 	"internal/net/certs":         1,  // certificates, and TLS by them
