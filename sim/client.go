@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -135,12 +134,12 @@ func (c *tenant) ask(n *node, op *Op) {
 // only the first attempt checks.
 func (c *cluster) clears(op *Op) bool {
 	return c.cfg.Load.Clearers > 0 && op.ID%2 == 0 && op.Txn != nil && !op.tenant.id.IsTenant() &&
-		!op.Txn.DeletesRange() && txn.CanClear(op.Txn) && c.mayUse(feature.LargeTxnDeletes)
+		!op.Txn.DeletesRange() && txn.CanClear(op.Txn)
 }
 
 // directBytes takes all values of some transactions for long ones, and some values of others.
 func (c *cluster) directBytes(op *Op) int {
-	if op.Txn == nil || op.ID%3 == 0 || !c.mayUse(feature.PreparedValues) {
+	if op.Txn == nil || op.ID%3 == 0 {
 		return 0
 	}
 	return [...]int{1, 1, 8, wire.LongValueBytes}[op.ID/3%4]

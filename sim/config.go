@@ -33,8 +33,8 @@ type Config struct {
 	Recover bool
 	// Revert ends the load with a revert of all machines to snapshots (revert.go).
 	Revert bool
-	// UpgradeFrom is N if release 0.N.0 founds the cluster (upgrade.go), else 0.
-	UpgradeFrom int
+	// Upgrade lets the previous release found the cluster (upgrade.go).
+	Upgrade bool
 	Edits
 	// Trace is how many lines of the trace are kept, 0 for none; Brief leaves out
 	// routine events.

@@ -19,7 +19,7 @@
 //	StepFault         a fault at one step of a transaction over several shards
 //	recovery          loses nodes for good, and recovers as an operator does (Config.Recover)
 //	revert            reverts all machines to snapshots of different moments (Config.Revert)
-//	release           what a node tells and understands until it is upgraded (Config.UpgradeFrom)
+//	release           what a node tells and understands until it is upgraded (Config.Upgrade)
 //	tenant            a key space with its own clients and History; some come and go
 //	comparisonTruth   which replicas may differ when they are compared; changes a value silently
 //	client            random operations, one after the other, never repeated

@@ -35,9 +35,6 @@ func (d *Cluster) Others(but ...*Node) []*Node {
 // Start starts the process with its directory.
 func (n *Node) Start() { n.n.start() }
 
-// Install chooses the release of the node's next process: 3 for 0.3.0, or 0 for this source.
-func (n *Node) Install(minor int) { n.n.program.installed = releases[minor] }
-
 // Runs reports whether the process runs.
 func (n *Node) Runs() bool { return n.n.state != down }
 
@@ -91,9 +88,6 @@ func (n *Node) Recover() {
 
 // Check fails if `miruvor check` finds a problem in the directory. The process must not run.
 func (n *Node) Check() { n.n.check() }
-
-// TakeFoundersForOld makes the process act as if the first release had founded the cluster.
-func (n *Node) TakeFoundersForOld() { n.Worker().Replicas().SetFounders(n.n.c.cfg.founders(), 0) }
 
 // Knows reports whether the node knows which directory another one has. Both must run.
 func (n *Node) Knows(other *Node) bool { return n.n.knows(other.n) }

@@ -55,7 +55,7 @@ func (cfg *Config) faultFields() map[string]any {
 		"streamfailure": &f.StreamFailure, "votercrash": &f.VoterCrash, "tear": &f.Tear,
 		"streamslow": &f.StreamSlow, "writecrash": &f.WriteCrash, "freshcut": &f.FreshCut,
 		"putback": &f.PutBack, "absence": &f.Absence, "sloworacle": &f.SlowOracle,
-		"fill": &f.Fill, "upgradefrom": &cfg.UpgradeFrom,
+		"fill": &f.Fill, "upgrade": &cfg.Upgrade,
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -157,9 +156,7 @@ func (k *leaseClient) grant() *Op {
 	if c.cfg.Recover && c.chance(0.3) { // a recovery may have lost this one, or its end
 		id = 1 + kv.LeaseID(c.rng.Int64N(int64(id)))
 	}
-	if c.mayUse(feature.NegativeLeases) {
-		id = spread(id)
-	}
+	id = spread(id)
 	k.held = append(k.held, heldLease{id: id, abandoned: c.chance(0.4)})
 	if len(k.held) > leasesHeldMax {
 		k.held = slices.Delete(k.held, 0, 1)

@@ -65,8 +65,8 @@ func orphan(t *testing.T, seed uint64, at StepFault) (took time.Duration, err er
 		c.begin()
 		c.runFor(time.Second)
 		victim := c.follower()
-		for _, n := range c.nodes { // no batches, or only a leader would coordinate
-			n.threads[0].worker.Replicas().SetFounders(c.cfg.founders(), 0)
+		for _, n := range c.nodes { // or only a leader would coordinate
+			n.threads[0].worker.AvoidBatches()
 		}
 		dead := false
 		wait := &armedStepFault{StepFault: at}

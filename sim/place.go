@@ -35,7 +35,7 @@ func (n *node) ask(next *placement.Map) {
 	t := n.threads[n.c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		t.worker.Submit(now, worker.Request{
-			ID: placeID, Map: &wire.MapRequest{Next: next.Proposal()},
+			ID: placeID, Map: &wire.MapRequest{Next: next.Encode()},
 			Deadline: now + wire.Instant(n.c.cfg.stretch(time.Second)),
 		})
 	}})

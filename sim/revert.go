@@ -32,7 +32,7 @@ type lostPut struct {
 // leases, without other faults, and with a map that stays as it is.
 func (cfg Config) forRevert() Config {
 	rng := rand.New(rand.NewPCG(cfg.Seed, 0x4e7))
-	cfg.Recover, cfg.Memory, cfg.UpgradeFrom = true, false, 0
+	cfg.Recover, cfg.Memory, cfg.Upgrade = true, false, false
 	cfg.Distance, cfg.Faults, cfg.Tenants = Distance{}, Faults{}, Tenants{}
 	cfg.Shape.Nodes, cfg.Shape.Replicas = []int{3, 3, 5}[rng.IntN(3)], 3
 	cfg.Shape.Shards = 1 + rng.IntN(4)

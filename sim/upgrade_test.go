@@ -5,14 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/miruvor/miruvor/internal/core/feature"
 )
 
-// upgrading returns a run that asks for what earlier releases lack, from its first moment on.
-func upgrading(from int) Config {
-	cfg := Random(uint64(from))
-	cfg.UpgradeFrom = from
+// upgrading returns a run that uses most kinds of log entries, from its first moment on.
+func upgrading() Config {
+	cfg := Random(3)
+	cfg.Upgrade = true
 	cfg.Shape, cfg.Sizes = Shape{Nodes: 4, Workers: 1, Shards: 3, Replicas: 3}, ampleSizes()
 	cfg.Load = Load{
 		Clients: 6, Bankers: 3, Clearers: 1, LeaseHolders: 3, Keys: 12,
@@ -24,28 +22,22 @@ func upgrading(from int) Config {
 	return cfg
 }
 
-func TestUpgrades(t *testing.T) {
-	for from, old := range releases {
-		r := run(t, upgrading(from))
-		if r.Err != nil {
-			t.Errorf("from %s: %s", old.name, printable(r.Err.Error()))
-		}
-		if r.Faults[FaultUpgrade] != r.Config.Shape.Nodes || len(r.Tenants) == 0 {
-			t.Errorf("from %s: %d upgrades, %d tenants",
-				old.name, r.Faults[FaultUpgrade], len(r.Tenants))
-		}
+func TestUpgrade(t *testing.T) {
+	r := run(t, upgrading())
+	if r.Err != nil {
+		t.Error(printable(r.Err.Error()))
+	}
+	if r.Faults[FaultUpgrade] != r.Config.Shape.Nodes || len(r.Tenants) == 0 {
+		t.Errorf("%d upgrades, %d tenants", r.Faults[FaultUpgrade], len(r.Tenants))
 	}
 }
 
-// A node that tells too high a level gets what it would get if a gate were missing.
+// A release that knows fewer kinds of entries gets what it would get if a gate were missing.
 func TestUnknownFeatureFailsTheRun(t *testing.T) {
-	for from, old := range releases {
-		level := old.level
-		old.level = feature.Current
-		err := run(t, upgrading(from)).Err
-		old.level = level
-		if !strings.Contains(fmt.Sprint(err), "runs "+old.name+", and gets") {
-			t.Errorf("from %s: %v", old.name, err)
-		}
+	defer func(known release) { *previous = known }(*previous)
+	previous.entryKindMax = 10
+	err := run(t, upgrading()).Err
+	if !strings.Contains(fmt.Sprint(err), "runs "+previous.name+", and gets") {
+		t.Error(err)
 	}
 }

@@ -31,20 +31,15 @@ func (h *hostCluster) record() (auth.Tables, uint64) {
 	return tables, r.Version
 }
 
-func TestListedTenantsAreImportedByTheFirstChange(t *testing.T) {
+func TestListedTenantsAreImportedAtOnce(t *testing.T) {
 	inHosting(t, func(h *hostCluster) {
 		h.addListed(auth.Tenant{Name: "shop"})
 		h.is(h.put("shop", "a"), nil)
-		h.change(auth.AddUser("bob", nil))
-		<-time.After(time.Minute)
-		if tables, _ := h.record(); len(tables.Tenants) != 1 || h.host.ShardMap().Format() != 4 {
-			h.t.Fatalf("0.3.0 can't read %+v", tables)
-		}
-		h.is(h.create(h.here, auth.NewTenant{Name: "t"}), nil)
+		<-time.After(2 * time.Second)
 		if tables, _ := h.record(); len(tables.Tenants) != 0 || h.count("shop", "") != 1 {
 			h.t.Fatalf("after the import: %+v", tables)
 		}
-		h.expectTenants(2)
+		h.expectTenants(1)
 	})
 }
 
@@ -53,9 +48,7 @@ func TestListedTenantWithoutUsersStaysUntilItIsEmpty(t *testing.T) {
 		h.addListed(auth.Tenant{Name: "t", Prefix: []byte("/t/")})
 		h.is(h.put("t", "/t/1"), kv.ErrPermissionDenied)
 		h.is(h.put("root", "/t/1"), nil)
-		if h.change(auth.DeleteUser("t")); h.host.ShardMap().Format() != 4 {
-			h.t.Error("the downgrade is barred")
-		}
+		h.change(auth.DeleteUser("t"))
 		all := kv.DeleteRequest{Range: kv.PrefixRange([]byte("/t/"))}
 		_, err := kv.Delete(h.by("root"), h.there, all)
 		h.is(err, nil)

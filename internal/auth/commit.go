@@ -45,7 +45,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		after = after.placed(v.catalog)
 		if err == nil && k.host != nil {
 			after.noteRevoked(v)
-			err = k.limitUsers(ctx, &v.tables, &after)
+			limitUsers(&v.tables, &after)
 		}
 		return after, err
 	})

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -129,13 +127,8 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	case err != nil || g.unchangedSince(before):
 	case mvcc.ReadOnly(&req):
 		_, err = g.admit(ctx, q, allowed)
-	default:
-		if req.Puts() {
-			err = g.confirmUnfenced(ctx, t, q)
-		}
-		if err == nil && mayJoin != "" {
-			err = g.confirmStayed(ctx, mayJoin)
-		}
+	case mayJoin != "":
+		err = g.confirmStayed(ctx, mayJoin)
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
@@ -145,19 +138,6 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		g.hurry(ctx, []string{string(t.Prefix)}) // its last key may be gone
 	}
 	return resp, nil
-}
-
-// confirmUnfenced is for a write during an upgrade. A node of 0.3.0 gives an empty prefix to
-// another tenant without a fence, so a put that was under way may be out of reach.
-func (g *Guard) confirmUnfenced(ctx context.Context, in *Tenant, q target) error {
-	if g.host == nil || g.host.Support().Has(feature.Catalog) ||
-		!g.policy.PrefixTenants && len(in.Prefix) == 0 {
-		return nil
-	}
-	if _, err := g.admit(ctx, q, anyUser); err != nil {
-		return fmt.Errorf("%w: %v", kv.ErrUncertain, err)
-	}
-	return nil
 }
 
 // mayRun returns an error unless a user may run a transaction.

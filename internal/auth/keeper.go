@@ -206,7 +206,7 @@ func (k *Keeper) read(ctx context.Context) (*view, error) {
 	case err != nil:
 		k.failure.Store(&err)
 		return nil, err
-	case r.Version < floor: // its leader has an earlier version of Miruvor
+	case r.Version < floor:
 		return nil, fmt.Errorf("%w: the system shard has lost the users and roles", kv.ErrNotReady)
 	}
 	select {

@@ -1,11 +1,6 @@
 package auth
 
-import (
-	"context"
-	"slices"
-
-	"github.com/miruvor/miruvor/internal/core/feature"
-)
+import "slices"
 
 // IsLimited reports whether a user in a tenant with a key space of its own has only the permissions
 // of its roles. Otherwise it may use all keys there.
@@ -28,7 +23,7 @@ func (t *Tables) IsLimited(u *User) bool {
 
 // limitUsers marks the users who bring a role to their tenant, or get one there. The mark stays, so
 // that the loss of its last role gives a user no rights.
-func (k *Keeper) limitUsers(ctx context.Context, before, after *Tables) error {
+func limitUsers(before, after *Tables) {
 	for i, u := range after.Users {
 		if home := after.named(u.Tenant); u.Limited || home == nil || !home.HasOwnKeys() {
 			continue
@@ -36,12 +31,8 @@ func (k *Keeper) limitUsers(ctx context.Context, before, after *Tables) error {
 		old, _ := before.User(u.Name)
 		isNew := func(role string) bool { return old.Tenant != u.Tenant || !old.Has(role) }
 		if slices.ContainsFunc(u.Roles, isNew) || before.IsLimited(&old) && !after.IsLimited(&u) {
-			if err := k.host.Use(ctx, feature.TenantRoles); err != nil {
-				return err
-			}
 			u.Limited = true
 			after.Users = replaced(after.Users, i, u)
 		}
 	}
-	return nil
 }

@@ -12,8 +12,6 @@ import (
 // Sharer is a node that divides its capacity among callers.
 type Sharer interface {
 	Ledger() *admission.Ledger
-	// CheckShares returns an error if the cluster can't keep shares yet.
-	CheckShares() error
 }
 
 // Ledger returns that of the Sharer, or else a new one.
@@ -112,9 +110,7 @@ func (k *Keeper) WithShare(c Change, user string, s kv.Share) Change {
 			return t, kv.Invalid("share: user %q has that of its tenant; see miruvor tenant set",
 				user)
 		}
-		if err = s.Check(); err == nil && k.policy.Sharer != nil {
-			err = k.policy.Sharer.CheckShares()
-		}
+		err = s.Check()
 		u.Share = s
 		t.Users = replaced(t.Users, i, u)
 		return t, err

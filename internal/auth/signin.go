@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/feature"
 )
 
 // signIn checks a password by the newest users or, without a quorum, by the last known ones. That
@@ -72,6 +71,5 @@ func (k *Keeper) issueToken(
 	if k.policy.JWT != nil {
 		return k.policy.JWT.sign(u.Name, v.tables.Revision, expiry)
 	}
-	withNonce := k.host != nil && k.host.Support().Has(feature.TokenNonces)
-	return newToken(v.tables.TokenKey, &u, expiry, withNonce), nil
+	return newToken(v.tables.TokenKey, &u, expiry), nil
 }

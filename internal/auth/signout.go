@@ -72,7 +72,7 @@ func (k *Keeper) withoutToken(t Tables, user, token string) (Tables, error) {
 		return t, kv.Invalid("only a token can be signed out, and the request has none")
 	}
 	if k.host != nil {
-		if err := k.host.Support().Check(feature.SignOuts); err != nil {
+		if err := feature.SignOuts.Check(k.host.Level()); err != nil {
 			return t, err
 		}
 	}

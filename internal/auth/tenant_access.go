@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -15,8 +15,8 @@ type Host interface {
 	kv.Tenant
 	kv.TenantAdmin
 	hosting.Node
-	// Use comes before a feature is stored, and bars a downgrade. It refuses during an upgrade.
-	Use(ctx context.Context, f feature.Feature) error
+	// Level returns the lowest feature level of the members.
+	Level() wire.Level
 	// TrustUsersFor says for how long from now the node can check its callers.
 	TrustUsersFor(d time.Duration)
 	// NoteAuth records whether authentication is enabled. HadAuth returns that, also after a crash.
@@ -109,8 +109,8 @@ func (k *Keeper) ForSnapshot(ctx context.Context) (context.Context, *Tables, err
 		return ctx, nil, err
 	case len(all.Tenants) > 0 && sessionOf(ctx).credentials().Tenant == "":
 		return ctx, nil, kv.Invalid("a snapshot has one key space, so a cluster with tenants " +
-			"can't be saved as a whole, or followed by Miruvor before 0.4.0: use miruvor " +
-			"backup or --follow-tenant, or sign in as a tenant")
+			"can't be saved as a whole: use miruvor backup or --follow-tenant, " +
+			"or sign in as a tenant")
 	}
 	own := *all
 	own.Users = slices.DeleteFunc(slices.Clone(all.Users), func(u User) bool {

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/hosting"
@@ -56,9 +55,6 @@ func (k *Keeper) CreateTenant(ctx context.Context, n NewTenant) (_ Tenant, err e
 	ctx, a := k.audit(ctx, "CreateTenant")
 	a.text("name", n.Name)
 	defer func() { err = a.end(err) }()
-	if k.host != nil && !k.host.Support().Has(feature.Catalog) && !n.Adopt && len(n.Prefix) == 0 {
-		return k.createListed(ctx, &n, a.auditEntry)
-	}
 	v, err := k.forCatalogChange(ctx)
 	if err != nil {
 		return Tenant{}, err
@@ -208,7 +204,7 @@ func (k *Keeper) discardEmpty(ctx context.Context, s *placement.Shard) error {
 	return k.tenants.Change(ctx, tenancy.Discard(s.ID))
 }
 
-// list adds a tenant to the record's tenancy.Listing.
+// list adds a tenant to a copy of the tables, so that checkNew can judge them as they will be.
 func list(tenant Tenant) Change {
 	return func(t Tables) (Tables, error) {
 		i, found := t.findTenant(tenant.Name)
@@ -224,25 +220,4 @@ func list(tenant Tenant) Change {
 		t.Revision++
 		return t, nil
 	}
-}
-
-// createListed creates a tenant during an upgrade, in the form that nodes of 0.3.0 read.
-func (k *Keeper) createListed(ctx context.Context, n *NewTenant, a *auditEntry) (Tenant, error) {
-	v, err := k.forTenantChange(ctx)
-	if err == nil {
-		err = k.checkNew(ctx, v, n)
-	}
-	if err != nil {
-		return Tenant{}, err
-	}
-	t := n.entry(0)
-	if t.Shard, err = hosting.AddDetached(ctx, k.host, n.Name, n.QuotaBytes); err != nil {
-		return Tenant{}, err
-	}
-	if n.Prepare != nil {
-		if err := n.Prepare(ctx, t.Shard); err != nil {
-			return Tenant{}, err
-		}
-	}
-	return t, k.change(ctx, All(list(t), n.addUsers(t.Shard)), a)
 }

@@ -123,16 +123,3 @@ func TestConcurrentChangesTakeTurns(t *testing.T) {
 		}
 	})
 }
-
-// A node of 0.3.0 takes a prefix without a fence, so a put that was under way may be out of reach.
-func TestPutWhileAnOlderNodeTakesItsPrefix(t *testing.T) {
-	inHosting(t, func(h *hostCluster) {
-		h.mortal.upgrading.Store(true)
-		guard := auth.NewGuard(eventfulWriter{h.host, func() {
-			h.addListed(auth.Tenant{Name: "a", Prefix: []byte("/a/")})
-			<-time.After(auth.ViewTTL)
-		}}, h.here.Keeper)
-		_, err := kv.Put(h.by("root"), guard, kv.PutRequest{Key: []byte("/a/1")})
-		h.is(err, kv.ErrUncertain)
-	})
-}

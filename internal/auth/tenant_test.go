@@ -13,11 +13,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
-	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
@@ -38,8 +36,8 @@ type mortalHost struct {
 	// apart makes it hear no other node, and no other node hear it.
 	apart atomic.Bool
 	own   fakehost.Host
-	// A leaderless first tenant takes no fence, and an upgrading cluster has no catalog.
-	leaderless, upgrading atomic.Bool
+	// A leaderless first tenant takes no fence.
+	leaderless atomic.Bool
 	// replacing gets each record before it is written, unless it is nil.
 	replacing atomic.Pointer[func(data []byte)]
 }
@@ -49,13 +47,6 @@ func (m *mortalHost) Fence(_ context.Context, shard kv.ShardID, _ wire.Fence) er
 		return kv.ErrNoLeader
 	}
 	return nil
-}
-
-func (m *mortalHost) Support() feature.Support {
-	if m.upgrading.Load() {
-		return feature.All(feature.Catalog.Level() - 1)
-	}
-	return m.Host.Support()
 }
 
 // Standing leaves the leader's work to the other node.
@@ -238,7 +229,7 @@ func (h *hostCluster) restore(at *auth.Guard) error {
 }
 
 func (h *hostCluster) addDetached(name string) kv.ShardID {
-	id, err := hosting.AddDetached(h.t.Context(), h.host, name, 0)
+	id, err := fakehost.AddDetached(h.t.Context(), h.host, name, 0)
 	h.is(err, nil)
 	return id
 }

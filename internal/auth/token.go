@@ -15,8 +15,7 @@ import (
 //
 //	base64url( nonce, 3 bytes | expiry in seconds, 5 bytes | signature, 32 bytes | user name )
 //
-// The nonce tells apart the tokens that a user gets in one second. It is 0, or has its highest bit
-// set: releases before 0.4.0 read it as a part of the expiry, which is then in the past.
+// The nonce tells apart the tokens that a user gets in one second.
 
 const (
 	tokenKeyBytes  = 32
@@ -44,12 +43,9 @@ func NewTokenKey() []byte {
 }
 
 // newToken makes a token for a user.
-func newToken(key []byte, u *User, expiry time.Time, withNonce bool) string {
+func newToken(key []byte, u *User, expiry time.Time) string {
 	token := appendExpiry(nil, expiry)
-	if withNonce {
-		_, _ = rand.Read(token[:nonceBytes]) // it never fails
-		token[0] |= 0x80
-	}
+	_, _ = rand.Read(token[:nonceBytes]) // it never fails
 	token = append(token, sign(key, token, u)...)
 	return base64.RawURLEncoding.EncodeToString(append(token, u.Name...))
 }

@@ -23,16 +23,14 @@ func TestDecoyHash(t *testing.T) {
 func TestTokenNeedsItsKey(t *testing.T) {
 	tables := Tables{TokenKey: NewTokenKey(), Users: []User{{Name: "u", PasswordHash: []byte("x")}}}
 	expiry := time.Unix(1<<33, 0)
-	for _, withNonce := range []bool{false, true} {
-		token := newToken(tables.TokenKey, &tables.Users[0], expiry, withNonce)
-		got, err := verifyToken(&tables, token)
-		if err != nil || got.user.Name != "u" || !got.expiry.Equal(expiry) {
-			t.Errorf("user %q until %v, %v", got.user.Name, got.expiry, err)
-		}
-		tables.TokenKey = NewTokenKey()
-		if _, err := verifyToken(&tables, token); !errors.Is(err, ErrToken) {
-			t.Errorf("a token that another key signed: %v", err)
-		}
+	token := newToken(tables.TokenKey, &tables.Users[0], expiry)
+	got, err := verifyToken(&tables, token)
+	if err != nil || got.user.Name != "u" || !got.expiry.Equal(expiry) {
+		t.Errorf("user %q until %v, %v", got.user.Name, got.expiry, err)
+	}
+	tables.TokenKey = NewTokenKey()
+	if _, err := verifyToken(&tables, token); !errors.Is(err, ErrToken) {
+		t.Errorf("a token that another key signed: %v", err)
 	}
 }
 

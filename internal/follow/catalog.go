@@ -31,7 +31,7 @@ type Host interface {
 
 // HostSource is a Source that may have tenants.
 type HostSource interface {
-	// Catalog returns errors.ErrUnsupported from etcd, and from Miruvor before 0.4.0.
+	// Catalog returns errors.ErrUnsupported from etcd.
 	Catalog(ctx context.Context, p Poll) (*Catalog, error)
 	// Tenant returns the client for an auth.ExactTenant. It shares the connections and tokens.
 	Tenant(exact string) Source
@@ -84,11 +84,7 @@ func (s *Store) Catalog(ctx context.Context, p Poll) (*Catalog, error) {
 		return nil, err
 	}
 	c, m := &Catalog{Cluster: s.Standing().Cluster, Revision: head.Revision}, s.shardMap()
-	version := m.System.Catalog
-	if len(users.Tenants) > 0 { // 0.3.0 changes quotas and shards outside the catalog
-		version = m.Version()
-	}
-	c.Version = fmt.Sprint(c.Cluster, version, users.version, users.checksum)
+	c.Version = fmt.Sprint(c.Cluster, m.System.Catalog, users.version, users.checksum)
 	if c.Version != p.Known {
 		c.Contents = &Contents{tenancy.NewExport(m, users.Tenants), users.ForStandby(m)}
 	}

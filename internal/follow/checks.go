@@ -12,8 +12,6 @@ import (
 const (
 	// checkPause is the time between two looks for what would stop a promotion, but not the replay.
 	checkPause = 5 * time.Second
-	// metricsPause is that for the source's metrics, which are long.
-	metricsPause = time.Minute
 )
 
 var errSourceMoves = fmt.Errorf("the source can't be fenced: %w. After --force, that third "+
@@ -22,10 +20,9 @@ var errSourceMoves = fmt.Errorf("the source can't be fenced: %w. After --force, 
 // checker looks for such obstacles on the leader.
 type checker struct {
 	*Store
-	polled               markedPoll
-	checkedAt, metricsAt time.Time
-	reconnectedAt        time.Time
-	ignoresFence         bool
+	polled        markedPoll
+	checkedAt     time.Time
+	reconnectedAt time.Time
 	// found is the last obstacle. It stays while the source does not answer.
 	found error
 }
@@ -80,14 +77,6 @@ func (c *checker) checkFenceable(ctx context.Context, r *record) error {
 		return err
 	case theirs.isFollower():
 		return errSourceMoves
-	case theirs.State != "":
-		c.ignoresFence = false
-	case c.since(c.metricsAt) >= metricsPause:
-		m, _ := metricsOf(ctx, source) // it need not serve them
-		c.ignoresFence, c.metricsAt = m.IgnoresFence, c.cfg.Runtime.Now()
-	}
-	if c.ignoresFence {
-		return errIgnoresFence
 	}
 	return checkSound(ctx, source)
 }

@@ -29,8 +29,6 @@ type Metered interface {
 type Metrics struct {
 	// Watches is 0 if that is unknown.
 	Watches int
-	// IgnoresFence is true of Miruvor before 0.3.0.
-	IgnoresFence bool
 }
 
 func metricsOf(ctx context.Context, source Source) (Metrics, error) {

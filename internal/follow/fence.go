@@ -42,8 +42,7 @@ var probe = kv.TxnRequest{
 }
 
 var (
-	errIgnoresFence = kv.Invalid("the source ignores the fence, as Miruvor before 0.3.0 does; " +
-		"upgrade it")
+	errIgnoresFence = kv.Invalid("the source ignores the fence; upgrade it")
 	errFollowsThird = kv.Invalid("it follows a third cluster; promote it first")
 )
 

@@ -9,12 +9,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// lineage is what a Miruvor tells another about its part in a move. It is zero for an etcd, and
-// for a Miruvor before 0.4.0.
+// lineage is what a Miruvor tells another about its part in a move. It is zero for an etcd.
 type lineage struct {
 	descent
 	State kv.FollowState `json:"state"`
-	// History is zero for a tenant, and for a Miruvor before 0.5.0.
+	// History is zero for a tenant, and for the previous release.
 	History kv.History `json:"history,omitzero"`
 	// Source is the cluster that it follows, or from which it was promoted with Fence.
 	Source kv.ClusterID `json:"source,omitempty"`

@@ -35,7 +35,7 @@ func (l link) fetchCatalog(ctx context.Context, p Poll) (*Catalog, error) {
 	switch {
 	case errors.Is(err, errors.ErrUnsupported) && s.hasTenants():
 		return nil, kv.Invalid("%v, so this cluster keeps its own; --follow must lead to "+
-			"Miruvor 0.4.0 or later, without grpc-proxy", errNoCatalog)
+			"a current Miruvor, without grpc-proxy", errNoCatalog)
 	case errors.Is(err, errors.ErrUnsupported):
 		s.catalog.Store(new(Catalog))
 		return nil, errNoCatalog

@@ -135,7 +135,7 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 	}
 	next.Mode, next.Session = mode, s.cfg.Runtime.Random()
 	next.Differs, next.StartOver, next.LacksTenant = false, false, false
-	if s.history.ID != 0 || mode == wire.ModeCopying { // a node of 0.4.0 tells none
+	if s.history.ID != 0 || mode == wire.ModeCopying { // the previous release tells none
 		s.setHistory(&next, s.history)
 	}
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster

@@ -42,7 +42,7 @@ func (s *Store) tellTimes(ctx context.Context, key []byte) (kv.RangeResponse, er
 // sourceTimes is how far a follower has the times of its source. The zero value asks for all.
 type sourceTimes struct {
 	through kv.Revision
-	// untold means that the source tells none: it is an etcd, or a Miruvor up to 0.4.0.
+	// untold means that the source tells none: it is an etcd, or the previous release.
 	untold bool
 }
 

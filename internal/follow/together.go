@@ -114,8 +114,8 @@ func (s *Store) keepAligned(ctx context.Context) {
 // checkFencer refuses the fence of a follower that would leave the tenants behind.
 func (s *Store) checkFencer(ctx context.Context) error {
 	if s.hasTenants() && !auth.IsStandby(ctx) {
-		return kv.Invalid("a cluster with tenants is fenced as a whole only by a standby with " +
-			"Miruvor 0.4.0 or later")
+		return kv.Invalid("a cluster with tenants is fenced as a whole only by a standby that " +
+			"has its tenants too")
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (s situation) obstacles() (list []string) {
 	}
 	r := s.record
 	addIf(r.Moves, tenantMoves)
-	addIf(!s.hasQuorum(), "no leader reports: a quorum is missing, or is not upgraded yet")
+	addIf(!s.hasQuorum(), "no leader reports: a quorum is missing")
 	addIf(r.Mode == wire.ModeCopying, "the copy of the source is not finished")
 	addIf(r.Differs && s.problem(taskReplay) == "", "its keys differ from the source's")
 	addIf(r.Overtaken, otherFence)

@@ -134,9 +134,6 @@ func (m *Manager) release(ctx context.Context, shard kv.ShardID) error {
 	if unused, err := m.isUnused(ctx, shard); !unused {
 		return err
 	}
-	if err := m.Import(ctx); err != nil {
-		return err
-	}
 	cleared, err := m.clear(ctx, shard)
 	if err != nil {
 		return err
@@ -159,27 +156,4 @@ func (m *Manager) isUnused(ctx context.Context, shard kv.ShardID) (bool, error) 
 	}
 	d, err := m.cfg.Users.Demand(ctx, true)
 	return err == nil && slices.Contains(d.Unused, shard), err
-}
-
-// AddDetached adds a shard that is in no catalog, and returns once it serves.
-func AddDetached(
-	ctx context.Context, n Node, name string, quotaBytes int64,
-) (shard kv.ShardID, _ error) {
-	room, err := n.Room(ctx)
-	if err != nil {
-		return 0, err
-	}
-	err = n.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		next, err := m.AddTenant(name, quotaBytes, room.Reports, room.Directories)
-		shard = next.System.LastTenant
-		return next, err
-	})
-	if err != nil {
-		return 0, err
-	}
-	store, err := n.Tenant(ctx, shard)
-	if err == nil {
-		_, err = store.Alarms(ctx) // it needs a leader and a quorum
-	}
-	return shard, err
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -45,17 +44,13 @@ func (m *Manager) leads() bool {
 	return st.Leader == st.Node
 }
 
-// due returns the actions that are due. A cluster that follows or is being upgraded has none.
+// due returns the actions that are due. A standby or a fenced cluster has none.
 func (m *Manager) due(ctx context.Context) []tenancy.Action {
 	d, err := m.cfg.Users.Demand(ctx, false)
 	if mode, _ := m.cfg.Node.Mode(); err != nil || mode != wire.ModePrimary {
 		return nil
 	}
-	due := tenancy.Step(m.cfg.Node.ShardMap(), d)
-	if len(due) == 0 || !m.cfg.Node.Support().Has(feature.Catalog) {
-		return nil
-	}
-	return due
+	return tenancy.Step(m.cfg.Node.ShardMap(), d)
 }
 
 // attempt is the last one of an action.

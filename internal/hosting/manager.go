@@ -20,7 +20,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -33,7 +32,6 @@ import (
 type Node interface {
 	meter.Cluster
 	Standing() kv.Standing
-	Support() feature.Support
 	Mode() (wire.Mode, uint64)
 	// Tenant is that of kv.TenantAdmin.
 	Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error)
@@ -106,11 +104,8 @@ func (m *Manager) Change(ctx context.Context, c tenancy.Command) error {
 	return m.persist(ctx, func() error { return m.cfg.Node.ChangeMap(ctx, c) })
 }
 
-// Import moves listed tenants into the catalog, if there are any. It refuses during an upgrade.
+// Import moves listed tenants into the catalog, if there are any.
 func (m *Manager) Import(ctx context.Context) error {
-	if err := m.cfg.Node.Support().Check(feature.Catalog); err != nil {
-		return err
-	}
 	d, err := m.cfg.Users.Demand(ctx, true)
 	if err != nil || !d.NeedsImport(m.cfg.Node.ShardMap()) {
 		return err

@@ -9,36 +9,22 @@ import (
 // CheckDuplicates returns ErrDuplicateKey if req puts a key twice, or puts and deletes it. As in
 // etcd, two kinds of delete may cover a put: one without an end, and one in a nested transaction
 // that follows the put's nested transaction.
-func (req *TxnRequest) CheckDuplicates() error { return req.checkDuplicates(isTolerated) }
-
-// MayChangeKeyTwice reports whether two operations that may both run write the same key. req has
-// passed CheckDuplicates.
-func (req *TxnRequest) MayChangeKeyTwice() bool {
-	suspect := func(op Op) bool { return op.Txn != nil || op.Delete != nil && op.Delete.End == nil }
-	if !slices.ContainsFunc(req.Success, suspect) && !slices.ContainsFunc(req.Failure, suspect) {
-		return false
-	}
-	return req.checkDuplicates(func([]Op, writtenKey, writtenRange) bool { return false }) != nil
-}
-
-// tolerance reports whether a delete may cover a put of another operation in a branch.
-type tolerance func(branch []Op, put writtenKey, del writtenRange) bool
-
-func isTolerated(branch []Op, put writtenKey, del writtenRange) bool {
-	return del.keys.End == nil ||
-		put.op < del.op && branch[put.op].Txn != nil && branch[del.op].Txn != nil
-}
-
-func (req *TxnRequest) checkDuplicates(tolerates tolerance) error {
+func (req *TxnRequest) CheckDuplicates() error {
 	for _, ops := range [...][]Op{req.Success, req.Failure} {
 		if len(ops) == 0 || len(ops) == 1 && ops[0].Txn == nil {
 			continue
 		}
-		if _, err := writesOf(ops, tolerates); err != nil {
+		if _, err := writesOf(ops); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isTolerated reports whether a delete may cover a put of another operation in a branch.
+func isTolerated(branch []Op, put writtenKey, del writtenRange) bool {
+	return del.keys.End == nil ||
+		put.op < del.op && branch[put.op].Txn != nil && branch[del.op].Txn != nil
 }
 
 // writes are the writes of a branch's operations. op is the index, in the branch, of a
@@ -60,7 +46,7 @@ type writtenRange struct {
 
 // writesOf collects the writes of ops, or returns ErrDuplicateKey. The two branches of a
 // nested transaction count as one operation, as only one of them runs.
-func writesOf(ops []Op, tolerates tolerance) (writes, error) {
+func writesOf(ops []Op) (writes, error) {
 	var w writes
 	for i, op := range ops {
 		if op.Txn == nil {
@@ -68,14 +54,14 @@ func writesOf(ops []Op, tolerates tolerance) (writes, error) {
 			continue
 		}
 		for _, branch := range [...][]Op{op.Txn.Success, op.Txn.Failure} {
-			nested, err := writesOf(branch, tolerates)
+			nested, err := writesOf(branch)
 			if err != nil {
 				return writes{}, err
 			}
 			w = w.merge(nested, i)
 		}
 	}
-	return w, w.check(ops, tolerates)
+	return w, w.check(ops)
 }
 
 func (w writes) add(op Op, i int) writes {
@@ -98,7 +84,7 @@ func (w writes) merge(nested writes, i int) writes {
 	return w
 }
 
-func (w writes) check(branch []Op, tolerates tolerance) error {
+func (w writes) check(branch []Op) error {
 	slices.SortFunc(w.puts, func(a, b writtenKey) int { return bytes.Compare(a.key, b.key) })
 	for i := 1; i < len(w.puts); i++ {
 		a, b := w.puts[i-1], w.puts[i]
@@ -107,18 +93,18 @@ func (w writes) check(branch []Op, tolerates tolerance) error {
 		}
 	}
 	for _, del := range w.deletes {
-		if err := w.checkDelete(branch, del, tolerates); err != nil {
+		if err := w.checkDelete(branch, del); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w writes) checkDelete(branch []Op, del writtenRange, tolerates tolerance) error {
+func (w writes) checkDelete(branch []Op, del writtenRange) error {
 	i, _ := slices.BinarySearchFunc(w.puts, del.keys.Start,
 		func(put writtenKey, start []byte) int { return bytes.Compare(put.key, start) })
 	for ; i < len(w.puts) && del.keys.Contains(w.puts[i].key); i++ {
-		if w.puts[i].op != del.op && !tolerates(branch, w.puts[i], del) {
+		if w.puts[i].op != del.op && !isTolerated(branch, w.puts[i], del) {
 			return fmt.Errorf("%w: %s is put and deleted", ErrDuplicateKey,
 				quote(w.puts[i].key))
 		}

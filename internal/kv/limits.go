@@ -19,8 +19,7 @@ type Limits struct {
 	OpsMax int
 }
 
-// ShortKeyBytes is the longest key that can begin a shard, that is sure to fit into a URL, and that
-// releases before 0.4.0 serve.
+// ShortKeyBytes is the longest key that can begin a shard, and is sure to fit into a URL.
 const ShortKeyBytes = 64 << 10
 
 // DefaultLimits are etcd's. There only the size of a gRPC message limits a key.

@@ -15,7 +15,7 @@ type ShardChange struct {
 	// Unchanged is true if the change was made or planned before. Of concurrent requests
 	// for one change, all but one are unchanged.
 	Unchanged bool
-	// Unsure is true if Unchanged is unknown, because a node of an earlier version answered.
+	// Unsure is true if Unchanged is unknown, because an earlier try got no answer.
 	Unsure bool
 	// Warning names a disadvantage of the placement after a move, "" if there is none.
 	Warning string

@@ -142,7 +142,7 @@ type Compare struct {
 	Target   Target
 	Relation Relation
 	// Tombstone makes a deleted key compare with the revision of its deletion, until that is
-	// compacted. It is for CompareMod on one key. Releases up to 0.3.0 ignore it.
+	// compacted. It is for CompareMod on one key.
 	Tombstone bool
 	// Number is the operand for version, revisions and lease.
 	Number int64

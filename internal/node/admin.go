@@ -71,7 +71,7 @@ func (a *clusterAdmin) changeMap(
 		case a.shards.Map().Version() > m.Version():
 		case !replaces:
 			return refusal
-		case !sleep(ctx, pollPause): // an earlier version may have answered with an old map
+		case !sleep(ctx, pollPause):
 			return fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
 		}
 	}
@@ -108,7 +108,7 @@ func (a *clusterAdmin) awaitMap(
 }
 
 // proposeMap has the system shard replace the map. It returns kv.ErrConflict if another change
-// came first. It retries while a node that has just started may not have greeted the leader.
+// came first. It retries while a node that has just started may not have told the leader its level.
 func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, began time.Time) error {
 	for {
 		replaced, err := a.node.replaceMap(ctx, next)
@@ -118,8 +118,6 @@ func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, bega
 			return nil
 		case !errors.Is(err, kv.ErrNotReady), a.threads.get() == nil:
 			return err
-		case a.outage().Exists():
-			return a.outage().ExplainNotReady(err)
 		case time.Since(began) >= 2*greetPause, !sleep(ctx, pollPause):
 			return err
 		}
@@ -149,7 +147,7 @@ func (a *clusterAdmin) namedMap() placement.Map {
 // current one.
 func (s *store) replaceMap(ctx context.Context, next *placement.Map) (*placement.Map, error) {
 	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
-		Map: &wire.MapRequest{Next: next.Proposal()},
+		Map: &wire.MapRequest{Next: next.Encode()},
 	})
 	return r.Map, err
 }

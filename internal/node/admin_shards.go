@@ -106,8 +106,7 @@ func (a *clusterAdmin) awaitCalledOff(ctx context.Context, shard kv.ShardID) err
 	switch {
 	case m == nil:
 		return kv.Because(kv.ErrTimeout, "the merge of shard %d is not called off yet; that "+
-			"goes on once the shard has a leader, unless it has given its keys, or nodes of "+
-			"an earlier version ignore it", uint32(shard))
+			"goes on once the shard has a leader, unless it has given its keys", uint32(shard))
 	case m.Shard(shard) == nil:
 		return kv.Because(kv.ErrConflict, "it is too late to call off the merge of shard %d, "+
 			"which has given its keys: they have to be split off anew; try again later",

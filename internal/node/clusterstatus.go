@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -139,8 +138,7 @@ const (
 var (
 	errSilent       = kv.Because(kv.ErrTimeout, "it has not answered within %v", statusTimeout)
 	errNotConnected = errors.New("there is no connection")
-	errNoStatus     = fmt.Errorf("it runs Miruvor before %s, which does not tell other nodes "+
-		"its status", feature.PeerStatus.Release())
+	errNoStatus     = errors.New("its answer has no status")
 )
 
 // statuses are requests for the status of whole nodes, which no shard answers.

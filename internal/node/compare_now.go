@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -78,9 +77,6 @@ func (c *comparer) answerDemand(query []byte, withFiles bool) []byte {
 // Compare compares the replicas of all shards now, and has all nodes read their files. It takes as
 // long as there is progress, which it reports in shards.
 func (n *Node) Compare(ctx context.Context, progress func(done, all int)) (kv.Comparison, error) {
-	if err := n.Support().Check(feature.Comparisons); err != nil {
-		return kv.Comparison{}, kv.Because(kv.ErrInvalid, "%v", err)
-	}
 	return (&compareRun{node: n, topic: compareTopic, stall: compareStall}).do(ctx, progress)
 }
 
@@ -91,7 +87,7 @@ func (n *Node) compareAtStart() {
 		st, err := n.Status(n.stopping)
 		return err == nil && st.Waiting == waitingForComparison
 	})
-	if caughtUp && n.Support().Has(feature.Comparisons) {
+	if caughtUp {
 		// A replica that differs is quarantined by the end, and the findings report it.
 		run := compareRun{node: n, topic: replicasTopic, stall: startStall}
 		_, _ = run.do(n.stopping, func(int, int) {})

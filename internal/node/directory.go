@@ -7,7 +7,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
-	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -120,10 +119,10 @@ func checkSettings(d *datadir.Description, c Config) error {
 // describeNew describes a new directory of c's node.
 func describeNew(c Config, cluster kv.ClusterID) datadir.Description {
 	d := datadir.Description{
-		Format: member.Format, Cluster: cluster, Name: c.Name, Shape: c.Cluster.shape(),
+		Format: feature.FormatMin, Cluster: cluster, Name: c.Name, Shape: c.Cluster.shape(),
 	}
 	if name := cmp.Or(c.Engine, storage.Default); name != storage.Pebble {
-		d.Format, d.Engine = datadir.FormatEngine, name
+		d.Engine = name
 	}
 	return d
 }
@@ -137,7 +136,7 @@ func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) 
 		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
 			c.Cluster.Members = []Member{{Name: c.Name}}
 		}
-		d.Desc.Format = max(d.Desc.Format, feature.MapChanges.Format())
+		d.Desc.Format = max(d.Desc.Format, feature.FormatMin)
 		d.Desc.Shape = c.Cluster.shape()
 	}
 	return d.WriteDescription()

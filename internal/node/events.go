@@ -2,12 +2,9 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
@@ -16,9 +13,6 @@ import (
 )
 
 const eventsTopic = "events"
-
-var errNoEvents = fmt.Errorf("it is starting, or runs an earlier version of Miruvor than %s",
-	feature.Events.Release())
 
 // KeepEvents opens a log in the node's directory, and runs it until the node stops. It must not be
 // called after Stop.
@@ -59,11 +53,7 @@ func (p eventPeers) TenantName(id kv.ShardID) string { return p.shards.Map().Ten
 func (p eventPeers) Ask(ctx context.Context, node kv.NodeID, query []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.Timers.Beyond(statusTimeout), errSilent)
 	defer cancel()
-	data, err := p.askTopic(ctx, node, &wire.StatusRequest{Topic: eventsTopic, Query: query})
-	if errors.Is(err, errNoTopic) {
-		err = errNoEvents
-	}
-	return data, err
+	return p.askTopic(ctx, node, &wire.StatusRequest{Topic: eventsTopic, Query: query})
 }
 
 // Now implements eventlog.Cluster.

@@ -1,18 +1,20 @@
 package node
 
 import (
-	"context"
+	"fmt"
+	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Support returns which features the cluster may use. It sends no message, but visits all shards
-// of the map: on the path of every request, ask the worker instead.
-func (s *store) Support() feature.Support {
+// Level returns the lowest feature level of the cluster's members. It sends no message.
+func (s *store) Level() wire.Level {
 	state := s.membership.state()
 	levels := placement.Levels{
 		Self: s.self.ID, Told: map[kv.NodeID]wire.Level{s.self.ID: feature.Current},
@@ -21,60 +23,89 @@ func (s *store) Support() feature.Support {
 	for id, peer := range state.peers {
 		levels.Told[id] = peer.Level
 	}
-	return levels.Support(s.shards.Map())
+	return levels.Lowest(s.shards.Map())
 }
 
-// Use is called before each request that needs a feature with a format. The first call records the
-// format in the shard map, so that no node can go back to a release without the feature.
-//
-// A refusal is kv.ErrInvalid, because etcd's API would turn kv.ErrNotReady into "no leader".
-func (s *store) Use(ctx context.Context, f feature.Feature) error {
-	if s.shards.Map().Format() >= f.Format() {
+// peerFormats are the data formats that the node tells its peers. They include the oldest, so that
+// a peer of any release gets as far as checkRelease, whose refusal has the remedy.
+var peerFormats = wire.Formats{Min: member.Format, Max: feature.FormatMax}
+
+// tooOld ends the refusal of a peer from before the previous release. The words "but found" matter:
+// such a peer takes them for a wrong address, and so keeps running with the rest of its cluster.
+const tooOld = " but found an earlier release. Upgrade all nodes to " + feature.PreviousRelease +
+	" first, one at a time; or stop all nodes, and start all with " + feature.CurrentRelease
+
+// checkRelease refuses a peer from before the previous release. A hello tells no release, but each
+// of those knows fewer formats.
+func (c *Config) checkRelease(hello *wire.Hello) error {
+	if hello.Formats.Max >= feature.FormatMin {
 		return nil
 	}
-	if err := s.Support().Check(f); err != nil {
-		return kv.Because(kv.ErrInvalid, "%v", err)
-	}
-	change := func(m *placement.Map) (placement.Map, error) { return m.Use(f), nil }
-	if err := s.admin.changeMap(ctx, change); err != nil {
-		return err
-	}
-	return s.dir.RaiseFormat(f.Format()) // the other nodes follow the map
+	return kv.Because(lifecycle.ErrOldRelease, "%s expected Miruvor %s or later on %s%s",
+		c.Name, feature.PreviousRelease, hello.Node.Name, tooOld)
 }
 
-// announceFormat records a format that a restore or a recovery has left in the directory alone, so
-// that new nodes get it too. Those up to that of tenants follow from the rest of the map.
-func (k *mapKeeper) announceFormat(ctx context.Context) error {
-	format := k.dir.Format()
-	if format <= max(feature.Tenants.Format(), k.shards.Map().Format()) {
-		return nil
-	}
-	return k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return m.Use(feature.WithFormat(format)), nil
-	})
-}
-
-// peerFormats are the data formats that the node tells its peers.
-var peerFormats = wire.Formats{Min: member.Format, Max: uint32(feature.FormatMax())}
-
-// checkRelease refuses a node that could not apply the cluster's log. After a restore or a
-// recovery, only the directory may have the format. Releases before tenants don't tell theirs.
-func (r *resources) checkRelease(hello *wire.Hello) error {
-	format := max(r.shards.Map().Format(), r.dir.Format())
-	if format >= feature.Tenants.Format() && int(hello.Formats.Max) < format {
+// checkFormat refuses a peer that could not apply the cluster's log.
+func (r *resources) checkFormat(hello *wire.Hello) error {
+	if int(hello.Formats.Max) < max(r.shards.Map().System.Format, r.dir.Format()) {
 		return kv.Invalid("the cluster has used features that the version of Miruvor on %s does "+
-			"not support: upgrade it to %s or later", hello.Node.Name,
-			feature.WithFormat(format).Release())
+			"not support: upgrade it to %s or later", hello.Node.Name, feature.CurrentRelease)
 	}
 	return nil
 }
 
-// allowTenants prepares the directory for tenants, and reports whether it could. If not, the node
-// fails.
-func (r *resources) allowTenants() bool {
-	err := r.dir.RaiseFormat(feature.Tenants.Format())
+// checkPeerRelease is checkRelease for the handshake of a member. It remembers the result.
+func (r *resources) checkPeerRelease(hello *wire.Hello) error {
+	err := r.cfg.checkRelease(hello)
 	if err != nil {
-		r.fail(err)
+		r.oldPeers.Store(hello.Node.ID, err)
+	} else {
+		r.oldPeers.Delete(hello.Node.ID)
 	}
-	return err == nil
+	return err
+}
+
+// findOldPeer returns the refusal of a member whose last handshake was of too old a release. It
+// returns nil if there is none.
+func (r *resources) findOldPeer() error {
+	for _, node := range r.nodes() {
+		if refusal, found := r.oldPeers.Load(node.ID); found {
+			return refusal.(error)
+		}
+	}
+	return nil
+}
+
+// silentPeerWait is how long an old directory waits for a member to show its release. A member
+// that runs dials about once a second.
+const silentPeerWait = 5 * time.Second
+
+// convertDirectory raises the format of an old directory, before its replicas run. From then on
+// they may store what only this release and the previous one read.
+//
+// If a member shows an earlier release, it waits until that member returns with a later one. So a
+// node that was upgraded by mistake, alone, can go back to the release of its cluster.
+func (n *Node) convertDirectory() error {
+	if n.dir.Format() >= feature.FormatMin {
+		return nil
+	}
+	began, isLogged := time.Now(), false
+	isSilent := func(node wire.Node) bool { return !n.isRunning(node.ID) }
+	mayConvert := func() bool {
+		refusal := n.findOldPeer()
+		if refusal != nil && !isLogged {
+			isLogged = true
+			n.log.Error("the node does not serve, and can still go back to its release",
+				"err", refusal)
+		}
+		return refusal == nil &&
+			(!slices.ContainsFunc(n.nodes(), isSilent) || time.Since(began) > silentPeerWait)
+	}
+	if !poll(n.stopping, pollPause, mayConvert) {
+		return kv.ErrStopped
+	}
+	if err := n.dir.RaiseFormat(feature.FormatMin); err != nil {
+		return fmt.Errorf("convert the data directory: %w", err)
+	}
+	return nil
 }

@@ -11,60 +11,109 @@ import (
 	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
-// TestFirstUseBarsDowngrade grants a lease with a negative ID while a node is down. From then on
-// 0.3.0 must find no directory that it opens, and no peer that admits it.
-func TestFirstUseBarsDowngrade(t *testing.T) {
+// oldFormats are what the release before the previous one tells its peers.
+var oldFormats = wire.Formats{Min: 1, Max: feature.FormatMin - 1}
+
+const oldRemedy = "or stop all nodes, and start all with " + feature.CurrentRelease
+
+func TestOldReleaseCanNotJoin(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c := newTestCluster(t, 1, 1, DurabilityMemory)
 	c.awaitAll()
-	const format030 = 4
-	old := &wire.Hello{Formats: wire.Formats{Min: 1, Max: format030}}
-	barred := func(i int) error {
-		desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
-		refusal := c.nodes[i].checkRelease(old)
-		if err != nil || desc.Format <= format030 || refusal == nil ||
-			!strings.Contains(refusal.Error(), feature.NegativeLeases.Release()) {
-			return errors.Join(fmt.Errorf("n%d has %+v", i+1, desc), err, refusal)
-		}
-		return nil
-	}
-	grantAndPut(t, c.nodes[1])
-	if barred(1) == nil {
-		t.Error("a positive ID bars the downgrade")
-	}
-	c.stop(2)
-	grant := kv.LeaseGrantRequest{ID: -7, TTL: 60}
-	if _, err := c.nodes[1].LeaseGrant(t.Context(), grant); err != nil {
-		t.Fatal(err)
-	}
-	if err := barred(1); err != nil {
+	opts := transport.Options{Self: wire.Node{Name: "n2", Peer: freeAddr(t)}, Formats: oldFormats}
+	_, err := transport.AskToJoin(t.Context(), opts, c.configs[0].Listen, false)
+	if !strings.Contains(fmt.Sprint(err), oldRemedy) {
 		t.Error(err)
 	}
-	c.start(2)
-	c.await("the new format", func() error { return errors.Join(barred(0), barred(2)) })
 }
 
-// TestDirectoryAloneBarsDowngrade has the state after a restore: the map lacks the format.
-func TestDirectoryAloneBarsDowngrade(t *testing.T) {
+// The previous release is a peer until a restore has used a feature that it lacks.
+func TestNewFormatBarsPreviousRelease(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c := newTestCluster(t, 2, 1, DurabilityOS)
 	c.awaitAll()
-	old := &wire.Hello{Formats: wire.Formats{Min: 1, Max: 1}}
-	for _, f := range []feature.Feature{feature.MapChanges, feature.NegativeLeases} {
-		if err := c.nodes[0].dir.RaiseFormat(f.Format()); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.nodes[0].checkRelease(old); (err == nil) != f.In(feature.Level020) {
-			t.Errorf("0.2.0 connects after %v: %v", f, err)
-		}
+	peer := c.nodes[1].membership.state()
+	hello := &wire.Hello{
+		Cluster: peer.Cluster, Node: peer.Self, Formats: wire.Formats{Max: feature.FormatMin},
 	}
-	c.await("the format in the map", func() error {
-		if got := c.nodes[0].shards.Map().Format(); got != feature.NegativeLeases.Format() {
-			return fmt.Errorf("it is %d", got)
+	if err := (handler{c.nodes[0]}).Hello(hello); err != nil || c.format(0) != feature.FormatMin {
+		t.Fatalf("format %d: %v", c.format(0), err)
+	}
+	if err := c.nodes[0].dir.RaiseFormat(feature.FormatHistories); err != nil {
+		t.Fatal(err)
+	}
+	err := (handler{c.nodes[0]}).Hello(hello)
+	if !strings.Contains(fmt.Sprint(err), "upgrade it to "+feature.CurrentRelease) {
+		t.Error(err)
+	}
+}
+
+// One node of an old cluster gets this release. Its directory stays as it is while the other runs.
+func TestOldDirectoryWaitsBesideOldRelease(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, 1, DurabilityOS)
+	c.awaitAll()
+	c.put(0, "key", "kept")
+	first, second := c.nodes[0].self, c.nodes[1].membership.state()
+	c.stop(0)
+	c.stop(1)
+	err := datadir.WithLock(vfs.Default, c.configs[0].Dir, func(d *datadir.Dir) error {
+		d.Desc.Format = 1
+		return d.WriteDescription()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old, err := transport.Listen(transport.Options{
+		Cluster: second.Cluster, Self: second.Self, Listen: c.configs[1].Listen,
+		Formats: oldFormats, Handler: deafHandler{}, Logger: c.configs[1].Logger,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.SetPeers([]wire.Node{first})
+
+	c.start(0)
+	c.await("the remedy in the status", func() error {
+		if waiting := c.status(0).Waiting; !strings.Contains(waiting, oldRemedy) {
+			return errors.New(waiting)
 		}
 		return nil
 	})
+	c.stop(0)
+	if got := c.format(0); got != 1 {
+		t.Errorf("beside the old release, the directory has got format %d", got)
+	}
+
+	if err := old.Close(); err != nil {
+		t.Fatal(err)
+	}
+	c.start(0)
+	c.start(1)
+	c.awaitAll()
+	if c.get(0, "key") != "kept" || c.format(0) != feature.FormatMin {
+		t.Errorf("after the upgrade, the directory has format %d", c.format(0))
+	}
+}
+
+// deafHandler admits every peer, and takes no notice of it.
+type deafHandler struct{ transport.Handler }
+
+func (deafHandler) Hello(*wire.Hello) error           { return nil }
+func (deafHandler) Recovered(kv.NodeID) string        { return "" }
+func (deafHandler) Receive(kv.NodeID, []wire.Message) {}
+func (deafHandler) Unreachable(kv.NodeID)             {}
+
+// format returns the format of a node's directory.
+func (c *testCluster) format(i int) int {
+	c.t.Helper()
+	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return desc.Format
 }

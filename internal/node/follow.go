@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -28,11 +27,6 @@ func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, err
 	}
 	if err := s.checkRoom(shards); err != nil && req.Stores() {
 		return wire.Followed{}, err
-	}
-	for _, f := range replica.FeaturesOf(&req) {
-		if err := s.Use(ctx, f); err != nil {
-			return wire.Followed{}, err
-		}
 	}
 	r, err := s.doAt(ctx, worker.FollowShard(s.routes(), &req), worker.Request{Follow: &req})
 	if err != nil {

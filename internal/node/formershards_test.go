@@ -105,7 +105,6 @@ func TestLackingShards(t *testing.T) {
 		"no leader":           {others: shards{system}, want: "[s1] true"},
 		"a node is down":      {others: shards{system, led(1, 1, 2, 3)}, down: 4, want: "[] true"},
 		"no system shard":     {others: shards{led(1, 1, 2, 3, 4)}, want: "[] false"},
-		"an earlier version":  {err: errNoStatus, want: "[] true"},
 		"it has a copy": {
 			own: shards{{ID: 1}}, others: shards{system, led(1, 1, 1, 2, 3)}, want: "[] true",
 		},

@@ -24,6 +24,9 @@ const enterWait = 500 * time.Millisecond
 
 // Hello implements transport.Handler.
 func (h handler) Hello(hello *wire.Hello) error {
+	if err := h.n.checkPeerRelease(hello); err != nil {
+		return err
+	}
 	select {
 	case <-h.n.membership.entered:
 	case <-h.n.stopping.Done():
@@ -34,13 +37,10 @@ func (h handler) Hello(hello *wire.Hello) error {
 	switch err := state.Admit(hello); {
 	case errors.Is(err, lifecycle.ErrPeerRemoved):
 		return transport.ErrRemoved
-	case errors.Is(err, lifecycle.ErrNoPeer) && hello.Founding == "":
-		// Releases before 0.3.0 would stop at a refusal, even if it has the only data.
-		return transport.WrongAddress(hello, err)
 	case err != nil:
 		return err
 	}
-	if err := h.n.checkRelease(hello); err != nil {
+	if err := h.n.checkFormat(hello); err != nil {
 		return err
 	}
 	if err := state.CheckRecovered(hello, h.n.engine); err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,17 +63,12 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
-	if err := n.checkRelease(hello); err != nil {
+	if err := cmp.Or(n.cfg.checkRelease(hello), n.checkFormat(hello)); err != nil {
 		return nil, err
 	}
 	id, isNew, err := n.addNode(ctx, lifecycle.Newcomer{
 		Name: node.Name, Peer: node.Peer, Joins: true, Unnamed: hello.Unnamed, As: node.ID,
 	})
-	// The first change may wait for the version of the very founder that asks from a new address.
-	// So it is let in first, tells its version, and then announces the address itself.
-	if !isNew && errors.Is(err, kv.ErrNotReady) && n.shards.Map().IsFirst() {
-		err = nil
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +76,6 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	return &transport.Joined{
 		Cluster: own.Cluster, Node: id, Map: m.Encode(), New: isNew,
 		Founding: []byte(own.Founding.Encode()),
-		Awaited: m.IsFirst() && own.Role == wire.RoleFounder && own.Met[id] == 0 &&
-			!own.Lost.Has(id, 0),
 	}, nil
 }
 

@@ -172,7 +172,9 @@ func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
 // helloOf returns the hello of another node of n's cluster.
 func (n *Node) helloOf(peer wire.Node) *wire.Hello {
 	own := n.membership.state()
-	return &wire.Hello{Cluster: own.Cluster, Founding: own.Founding.Encode(), Node: peer}
+	return &wire.Hello{
+		Cluster: own.Cluster, Founding: own.Founding.Encode(), Node: peer, Formats: peerFormats,
+	}
 }
 
 // TestNewcomersAreMet: a node without a copy of the system shard learns of others that have

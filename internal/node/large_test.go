@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -27,22 +26,6 @@ func TestTransactionDeletesMoreThanItCanList(t *testing.T) {
 	})
 	if err != nil || resp.Results[0].Delete.Deleted != 3 {
 		t.Fatalf("%+v, %v", resp, err)
-	}
-	if n.shards.Map().Format() < feature.LargeTxnDeletes.Format() {
-		t.Error("the downgrade is not barred")
-	}
-}
-
-func TestLongKeyBarsDowngrade(t *testing.T) {
-	t.Parallel()
-	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
-	c.awaitAll()
-	for _, size := range []int{kv.ShortKeyBytes, kv.ShortKeyBytes + 1} {
-		c.put(0, string(make([]byte, size)), "")
-		barred := c.nodes[0].shards.Map().Format() >= feature.LongKeys.Format()
-		if barred != (size > kv.ShortKeyBytes) {
-			t.Errorf("after a key of %d bytes, barred is %v", size, barred)
-		}
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -136,11 +135,6 @@ func (s *store) leaseEarly(
 }
 
 func (s *store) lease(ctx context.Context, req *wire.Lease) (kv.Lease, error) {
-	if req.Op == wire.LeaseGrant && req.ID < 0 {
-		if err := s.Use(ctx, feature.NegativeLeases); err != nil {
-			return kv.Lease{}, err
-		}
-	}
 	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{Lease: req})
 	if err != nil {
 		return kv.Lease{}, err

@@ -188,6 +188,9 @@ func (m *membership) ask(addresses []string) {
 			var report *lifecycle.Report
 			hello, body, err := transport.AskForReport(m.stopping, opts, address)
 			if err == nil {
+				err = m.cfg.checkRelease(&hello)
+			}
+			if err == nil {
 				report, err = lifecycle.DecodeReport(&hello, body)
 			} else if transport.HasEtcdData(err) {
 				err = kv.Because(lifecycle.ErrEtcdData, "%v", err)

@@ -48,7 +48,7 @@ func (k *mapKeeper) follow() error {
 		return nil // the node stops (package lifecycle)
 	}
 	k.setPeers(m)
-	if err := k.dir.RaiseFormat(m.Format()); err != nil {
+	if err := k.dir.RaiseFormat(m.System.Format); err != nil {
 		return err
 	}
 	// node.json comes last: a node that has it needs the map to start.
@@ -169,9 +169,6 @@ func (k *mapKeeper) maintain() {
 	k.rebalancer.step(ctx)
 	if k.Standing().Leader == 0 {
 		return
-	}
-	if err := k.announceFormat(ctx); err != nil {
-		k.log.Debug("the cluster may not know the directory's format yet", "error", err)
 	}
 	// The name comes first: a node on another one's directory must not change its address.
 	if err := k.announceName(ctx); err != nil {

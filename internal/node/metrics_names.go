@@ -250,8 +250,6 @@ var engineMetrics = declareSet("engine_", map[string]string{
 	"compactions_total":        "Compactions done.",
 	"compactions_failed_total": "Compactions that failed.",
 	"compaction_debt_bytes":    "Estimated bytes that compactions still have to rewrite.",
-	"postponed_layers":         "Deprecated: always 0.",
-	"throttled_seconds_total":  "Deprecated: always 0.",
 	"cache_bytes":              "Bytes of blocks in the cache.",
 	"cache_hits_total":         "Blocks found in the cache.",
 	"cache_misses_total":       "Blocks read from disk.",

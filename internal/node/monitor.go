@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -135,11 +134,10 @@ func (m *monitor) members() (members []health.Member) {
 			continue // they are no peers yet
 		}
 		link := links[node.ID]
-		peer, greeted := state.peers[node.ID]
 		member := health.Member{
 			Node: node.ID, Name: kv.NodeName(node.ID, node.Name),
 			Connected: link.Connected, Relayed: link.Via != 0, Connects: link.Counters.Connects,
-			Old: greeted && !feature.Findings.In(peer.Level), Stalls: link.Stalls,
+			Stalls: link.Stalls,
 		}
 		packets := n.transport.Packets(node.ID)
 		member.Sent, member.Lost = packets.Sent, packets.Lost

@@ -99,7 +99,7 @@ func startWithTLS(t *testing.T, peers ...*certs.Peers) *testCluster {
 // wantRefusal asks to join, and requires a refusal for a reason.
 func (c *testCluster) wantRefusal(self wire.Node, with *certs.Peers, reason string) {
 	c.t.Helper()
-	opts := transport.Options{Self: self, TLS: with}
+	opts := transport.Options{Self: self, TLS: with, Formats: peerFormats}
 	_, err := transport.AskToJoin(c.t.Context(), opts, c.configs[0].Listen, false)
 	if err == nil || !strings.Contains(err.Error(), reason) {
 		c.t.Errorf("%s at %s asks to join: %v, want %q", self.Name, self.Peer, err, reason)

@@ -55,6 +55,9 @@ func (m *membership) waitingFor() string {
 	if !state.Founding.Exists() {
 		return state.Waiting
 	}
+	if refusal := m.findOldPeer(); refusal != nil {
+		return "an upgrade: " + refusal.Error()
+	}
 	var names []string
 	for _, node := range m.nodes() {
 		if slices.Contains(state.unconfirmed, node.ID) {
@@ -190,10 +193,5 @@ func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
 
 // lackingShards is verdict.Verdict.Lacking for the first node of the answers.
 func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
-	for _, a := range answers {
-		if errors.Is(a.Err, errNoStatus) {
-			return nil, true // 0.1.0 never tells
-		}
-	}
 	return verdict.Judge(m, placement.NewReports(answers)).Lacking(answers[0].Node)
 }

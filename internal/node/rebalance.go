@@ -95,9 +95,6 @@ func (p *rebalancer) plan(ctx context.Context) (step placement.Step, moving bool
 		}
 		return step.Map, nil
 	})
-	if errors.Is(err, kv.ErrNotReady) && p.shards.Map().IsFirst() {
-		losses = nil // the first change of the map waits for these very nodes
-	}
 	p.setLosses(losses)
 	p.logStep(&step, err)
 	return step, p.cfg.Cluster.Everywhere && m.IsNarrow() || reports.AreMoving(&m)

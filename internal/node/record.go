@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -19,12 +18,7 @@ var _ kv.RecordStore = (*Node)(nil)
 func (s *store) Record(
 	ctx context.Context, name kv.RecordName, known uint64,
 ) (kv.Record, error) {
-	r, err := s.record(ctx, &wire.RecordRequest{Name: name, Version: known})
-	if errors.Is(err, kv.ErrInvalid) {
-		// The leader runs 0.1.0, which has no records.
-		return kv.Record{}, nil
-	}
-	return r, err
+	return s.record(ctx, &wire.RecordRequest{Name: name, Version: known})
 }
 
 // LocalRecord implements kv.RecordStore.

@@ -8,15 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
@@ -29,14 +25,6 @@ func grantAndPut(t *testing.T, s kv.Store) {
 	put := kv.PutRequest{Key: []byte("l"), Value: []byte("v"), Lease: tenantLease}
 	if _, err := kv.Put(t.Context(), s, put); err != nil || grantErr != nil {
 		t.Fatal(grantErr, err)
-	}
-}
-
-func (c *testCluster) wantFormat(i int, f feature.Feature) {
-	c.t.Helper()
-	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
-	if err != nil || desc.Format != f.Format() {
-		c.t.Errorf("%+v, %v", desc, err)
 	}
 }
 
@@ -145,7 +133,6 @@ func TestRecoverTenants(t *testing.T) {
 			if err := recoverDir(c.configs[0].Dir); err != nil {
 				t.Fatal(err)
 			}
-			c.wantFormat(0, feature.Tenants)
 			c.start(0)
 			c.awaitReady(0)
 			n = c.nodes[0]
@@ -219,7 +206,6 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	if err := recoverByPlan(c.configs[0].Dir); err != nil {
 		t.Fatal(err)
 	}
-	c.wantFormat(0, feature.LostTenants)
 	c.start(0)
 	c.awaitReady(0)
 	n = c.nodes[0]

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -138,10 +137,10 @@ func TestDirectoryKeepsItsEngine(t *testing.T) {
 	c.stop(0)
 	cfg := c.configs[0]
 	desc, err := datadir.ReadDescription(vfs.Default, cfg.Dir)
-	if err != nil || desc.Format != member.Format || desc.Engine != "" {
-		t.Errorf("a program before there were other engines can't read %+v, %v", desc, err)
+	if err != nil || desc.Engine != "" {
+		t.Errorf("a directory of Pebble has %+v, %v", desc, err)
 	}
-	desc.Format, desc.Engine = datadir.FormatEngine, storage.RocksDB
+	desc.Engine = storage.RocksDB
 	text, err := desc.Encode(true)
 	if err != nil {
 		t.Fatal(err)

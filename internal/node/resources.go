@@ -27,6 +27,8 @@ type resources struct {
 	// self describes this node to its peers.
 	self      wire.Node
 	transport *transport.Transport
+	// oldPeers has, by node ID, the error of each peer that was last refused for its release.
+	oldPeers sync.Map
 	// threads are nil until the member's role is decided.
 	threads threads
 	// systemState is the last known state of the system shard, nil at first.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -14,7 +13,7 @@ import (
 )
 
 const (
-	// activeTopic tells a node the name of an active account. 0.3.0 also sends an empty one.
+	// activeTopic tells a node the name of an active account.
 	activeTopic = "active"
 	// announceInterval is the time from one such message to the next, at least.
 	announceInterval = 100 * time.Millisecond
@@ -49,9 +48,7 @@ func (n *Node) tickLedger() {
 // caller must know whether that one delays callers elsewhere.
 func (n *Node) announceActivity() {
 	n.Answer(activeTopic, func(name []byte) []byte {
-		if len(name) > 0 {
-			n.ledger.NoteActive(string(name))
-		}
+		n.ledger.NoteActive(string(name))
 		return nil
 	})
 	for {
@@ -66,10 +63,6 @@ func (n *Node) announceActivity() {
 		}
 	}
 }
-
-// CheckShares returns kv.ErrNotReady unless all members are known to have shares. One that does not
-// would drop them with its next change of the users.
-func (n *Node) CheckShares() error { return n.Support().Check(feature.Shares) }
 
 // awaitTurn waits until it is the turn of a request's caller. The turn may be nil.
 func awaitTurn(

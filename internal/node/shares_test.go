@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/feature"
-	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -38,25 +36,4 @@ func TestCallersAtDifferentNodesTakeTurns(t *testing.T) {
 		})
 	}
 	puts.Wait()
-}
-
-// A member that is down may come back with the release that founded the cluster.
-func TestSharesWaitForMemberThatIsDown(t *testing.T) {
-	t.Parallel()
-	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS})
-	c.awaitAll()
-	c.stop(2)
-	id := c.nodes[0].membership.identity()
-	id.Level = feature.Level020
-	if err := member.WriteIdentity(c.nodes[0].engine, id); err != nil {
-		t.Fatal(err)
-	}
-	c.stop(0)
-	c.start(0)
-	c.awaitReady(0)
-	if err := c.nodes[0].CheckShares(); !errors.Is(err, kv.ErrNotReady) {
-		t.Errorf("while a member is down: %v", err)
-	}
-	c.start(2)
-	c.await("all members to tell their levels", c.nodes[0].CheckShares)
 }

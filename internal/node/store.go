@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/readplan"
@@ -96,8 +95,10 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.cfg.Limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	if err := s.useFeaturesOf(ctx, &req); err != nil {
-		return kv.TxnResponse{}, err
+	// Long keys slow down the engine, which a tenant shares with its neighbors.
+	if s.tenant.IsTenant() && req.PutsLongKey() {
+		return kv.TxnResponse{}, kv.Invalid("a key is too long: a tenant's limit is %d bytes",
+			kv.ShortKeyBytes)
 	}
 	shards := func(m *placement.Map) []kv.ShardID { return putShards(m, &req) }
 	if err := s.checkRoom(shards); err != nil {
@@ -107,11 +108,9 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	shard := s.routes().Locate(firstKey(&req)).ID
-	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req, DirectBytes: s.directBytes(ctx, &req)})
+	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req, DirectBytes: s.directBytes(&req)})
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
-		if err = s.Use(ctx, feature.LargeTxnDeletes); err == nil {
-			r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
-		}
+		r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
@@ -120,30 +119,9 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	return *r.Txn, nil
 }
 
-// useFeaturesOf prepares the cluster for what a transaction may store.
-func (s *store) useFeaturesOf(ctx context.Context, req *kv.TxnRequest) error {
-	if req.PutsLongKey() {
-		if s.tenant.IsTenant() { // such keys slow down the engine that its neighbors share
-			return kv.Invalid("a key is too long: a tenant's limit is %d bytes", kv.ShortKeyBytes)
-		}
-		if err := s.Use(ctx, feature.LongKeys); err != nil {
-			return err
-		}
-	}
-	if req.MayChangeKeyTwice() {
-		return s.Use(ctx, feature.KeysChangedTwice)
-	}
-	return nil
-}
-
-// directBytes returns worker.Request.DirectBytes. During an upgrade the cluster does without.
-func (s *store) directBytes(ctx context.Context, req *kv.TxnRequest) int {
-	m := s.routes()
-	if len(m.Shards) == 1 || !txn.HasValueOf(req, wire.LongValueBytes) {
-		return 0
-	}
-	if s.shards.Map().Format() < feature.PreparedValues.Format() &&
-		(len(txn.ShardsOf(req, m)) == 1 || s.Use(ctx, feature.PreparedValues) != nil) {
+// directBytes returns worker.Request.DirectBytes.
+func (s *store) directBytes(req *kv.TxnRequest) int {
+	if len(s.routes().Shards) == 1 || !txn.HasValueOf(req, wire.LongValueBytes) {
 		return 0
 	}
 	return wire.LongValueBytes
@@ -152,8 +130,7 @@ func (s *store) directBytes(ctx context.Context, req *kv.TxnRequest) int {
 // canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get
 // the current revision of a tenant, which a read of the past needs.
 func (s *store) canClear(req *kv.TxnRequest) bool {
-	return txn.CanClear(req) && s.Support().Has(feature.LargeTxnDeletes) &&
-		(!s.tenant.IsTenant() || !mvcc.HasRevision(req))
+	return txn.CanClear(req) && (!s.tenant.IsTenant() || !mvcc.HasRevision(req))
 }
 
 // BumpRevision implements kv.Store.

@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -40,26 +37,6 @@ func TestTenantsFollowJoinsAndDrains(t *testing.T) {
 		wantContents(t, tenantOn(t, c.nodes[added], id), fmt.Sprint("r2 k=", i))
 	}
 	c.checkStopped()
-	c.wantFormat(added, feature.Tenants)
-}
-
-func TestTenantsKeepEarlierReleasesOut(t *testing.T) {
-	t.Parallel()
-	c := newTenantCluster(t, 2, DurabilityOS)
-	n, peer := c.nodes[0], c.nodes[1].membership.state()
-	hello := &wire.Hello{Cluster: peer.Cluster, Node: peer.Self, Formats: wire.Formats{Max: 1}}
-	if err := (handler{n}).Hello(hello); err != nil {
-		t.Fatal(err)
-	}
-	id := addTenant(t, n, 0)
-	c.wantFormat(1, feature.Tenants)
-	if err := n.ChangeMap(t.Context(), tenancy.Discard(id)); err != nil {
-		t.Fatal(err)
-	}
-	if err := (handler{n}).Hello(hello); !strings.Contains(fmt.Sprint(err), "upgrade it") {
-		t.Errorf("a member returns with an earlier release: %v", err)
-	}
-	c.wantRefusal(peer.Self, nil, "upgrade it")
 }
 
 func TestTenantMetrics(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
-	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -29,7 +29,7 @@ func newTenantCluster(t *testing.T, size int, durability Durability) *testCluste
 
 func addTenant(t *testing.T, n *Node, quotaBytes int64) kv.ShardID {
 	t.Helper()
-	id, err := hosting.AddDetached(t.Context(), n, "test", quotaBytes)
+	id, err := fakehost.AddDetached(t.Context(), n, "test", quotaBytes)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -84,6 +84,12 @@ func (s *threads) prefer(ctx context.Context, to kv.NodeID, timeout time.Duratio
 // runThreads starts the threads once the node's role is decided, and ticks them.
 func (n *Node) runThreads() {
 	defer n.recoverPanic()
+	if err := n.convertDirectory(); err != nil {
+		if n.stopping.Err() == nil {
+			n.fail(err)
+		}
+		return
+	}
 	n.beginWidening()
 	ticker := time.NewTicker(n.cfg.Timers.Settings().Tick())
 	defer ticker.Stop()
@@ -159,7 +165,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,
-		Log: n.raftlog, Map: n.shards.Map(), BeforeTenants: n.allowTenants,
+		Log: n.raftlog, Map: n.shards.Map(),
 		Timing: timing, Bounds: bounds, ReadMode: n.cfg.ReadMode,
 		AutoCompaction: n.cfg.AutoCompaction, ReadPast: n.readPast, Comparing: comparing,
 		Restarted: n.membership.restarted, Logger: n.log, UsersUnknownAt: n.users.unknownAt,

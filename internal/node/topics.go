@@ -2,17 +2,15 @@ package node
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"sync"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 )
 
-var errNoTopic = fmt.Errorf("it is starting, or runs an earlier version of Miruvor than %s",
-	feature.Topics.Release())
+var errNoTopic = errors.New("it is starting, or its release lacks what was asked")
 
 // Answer implements meter.Cluster.
 func (s *statusRounds) Answer(topic string, f func(query []byte) []byte) {

@@ -1,26 +1,27 @@
 package node
 
 import (
-	"archive/tar"
-	"compress/gzip"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-// In testdata/upgrade are directories of killed nodes, by the commit that wrote them.
-// 26596b8 is release 0.1.0. In 09306c7 the engine had a log of its own
-// (docs/decisions/0013), node.json had no checksum, and one shard asked an oracle for
-// revisions (0014). All nodes, n1 with one shard and with three split at h and p, were
-// given the same, over HTTP: `ready` put, key0 to key4 in turn put twelve times, `zebra`
-// put, key3 deleted at revision 16, `mortal` put on a lease, compacted at 5, and key1 put
-// at revision 18. 0636f3cd is release 0.3.0. Its nodes then got a tenant, with a key1 of its own.
+// In testdata/upgrade are directories of killed nodes, by the commit whose program wrote them.
+// 26596b8, 9c5eeddf, 0636f3cd and b6e417a3 are the releases 0.1.0 to 0.4.0. In 09306c7 the engine
+// had a log of its own (docs/decisions/0013), node.json had no checksum, and one shard asked an
+// oracle for revisions (0014).
+//
+// Each node was n1, with one shard or with three split at h and p. All were given the same, over
+// HTTP: `ready` put, key0 to key4 in turn put twelve times, `zebra` put, key3 deleted at revision
+// 16, `mortal` put on a lease, compacted at 5, and key1 put at revision 18. In merged.tar.gz,
+// `miruvor shard merge p --wait` came last. The other nodes of 0636f3cd got a tenant, with a key1
+// of its own. Package server has directories with users, tenants and standbys.
 const (
 	upgradeLast = kv.Revision(18)
 	upgradeHeld = "key0=value10@12 key1=last@18 key2=value12@14 key4=value9@11 mortal=yes@17 " +
@@ -30,27 +31,29 @@ const (
 )
 
 func TestOpensOldDirectories(t *testing.T) {
-	for _, commit := range []string{"09306c7", "26596b8", "0636f3cd"} {
-		t.Run(commit, func(t *testing.T) {
-			openOldDirectories(t, filepath.Join("testdata", "upgrade", commit))
-		})
+	t.Parallel()
+	archives, err := filepath.Glob("testdata/upgrade/*/*.tar.gz")
+	if err != nil || len(archives) == 0 {
+		t.Fatal(archives, err)
 	}
-}
-
-func openOldDirectories(t *testing.T, archives string) {
-	for name, cl := range map[string]Cluster{
-		"one": {}, "three": {Shards: 3, SplitAt: [][]byte{[]byte("h"), []byte("p")}},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, archive := range archives {
+		commit := filepath.Base(filepath.Dir(archive))
+		name := strings.TrimSuffix(filepath.Base(archive), ".tar.gz")
+		t.Run(commit+"/"+name, func(t *testing.T) {
+			t.Parallel()
+			var cl Cluster
+			if name != "one" {
+				cl = Cluster{Shards: 3, SplitAt: [][]byte{[]byte("h"), []byte("p")}}
+			}
 			c := planCluster(t, 1, cl, Config{Durability: DurabilityOS})
-			extract(t, filepath.Join(archives, name+".tar.gz"), c.configs[0].Dir)
+			suite.Unpack(t, archive, c.configs[0].Dir)
 			held, next := upgradeHeld, upgradeLast+1
 			for i := range 2 {
 				c.start(0)
 				c.awaitReady(0)
 				c.wantHeld(0, held)
 				c.wantHeld(15, upgradeHeldAt15)
-				if filepath.Base(archives) == "0636f3cd" {
+				if commit == "0636f3cd" && name != "merged" {
 					c.wantOldTenant()
 				}
 				_, err := c.nodes[0].Range(t.Context(), kv.RangeRequest{Revision: 4})
@@ -63,7 +66,13 @@ func openOldDirectories(t *testing.T, archives string) {
 					t.Errorf("the next revision is %v, want %v", got, next)
 				}
 				held, next = fmt.Sprintf("%s zz%d=new@%d", held, i, got), got+1
+				if shards := len(c.nodes[0].shards.Map().Shards); name == "merged" && shards != 2 {
+					t.Errorf("after the merge there are %d shards", shards)
+				}
 				c.checkStopped()
+				if got := c.format(0); got != feature.FormatMin {
+					t.Errorf("the directory has format %d", got)
+				}
 			}
 		})
 	}
@@ -97,36 +106,5 @@ func (c *testCluster) wantHeld(at kv.Revision, want string) {
 	}
 	if got := strings.Join(got, " "); got != want {
 		c.t.Errorf("at %d it holds\n%s, want\n%s", at, got, want)
-	}
-}
-
-// extract unpacks a directory.
-func extract(t *testing.T, archive, dir string) {
-	t.Helper()
-	f, err := os.Open(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = f.Close() }()
-	unzipped, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := tar.NewReader(unzipped)
-	for {
-		header, err := files.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err == nil && header.Typeflag == tar.TypeReg {
-			var data []byte
-			data, err = io.ReadAll(files)
-			path := filepath.Join(dir, header.Name)
-			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755),
-				os.WriteFile(path, data, 0o600))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }

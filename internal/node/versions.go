@@ -3,25 +3,20 @@ package node
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // ListVersions returns a page from the shard that has the first of the keys, wherever it is. It
-// returns the errors of Range, and kv.ErrInvalid if the shard's leader is older than 0.3.0.
+// returns the errors of Range.
 func (s *store) ListVersions(
 	ctx context.Context, req wire.ListVersions,
 ) (*wire.VersionPage, error) {
 	r, err := s.do(ctx, req.Keys.Start, worker.Request{Versions: &req})
-	switch {
-	case errors.Is(err, kv.ErrInvalid), err == nil && r.Versions == nil:
-		return nil, feature.VersionLists.Missing()
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	if known := s.system(); known != nil { // an idle shard gets the floor later

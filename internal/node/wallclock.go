@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -92,12 +91,8 @@ func (m *monitor) clockPeers() (ask []kv.NodeID) {
 		}) {
 			voters = append(voters, node.ID)
 		}
-		switch peer, hasGreeted := peers[node.ID]; {
-		case !hasGreeted || !n.transport.Connected(node.ID):
-		case feature.Findings.In(peer.Level):
+		if _, hasGreeted := peers[node.ID]; hasGreeted && n.transport.Connected(node.ID) {
 			ask = append(ask, node.ID)
-		default:
-			n.wall.answered(node.ID, time.Now(), 0)
 		}
 	}
 	n.wall.lock()

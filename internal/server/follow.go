@@ -10,7 +10,6 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -40,8 +39,7 @@ var (
 
 // hostCalls is the part of auth.Host that only the node has.
 type hostCalls interface {
-	Support() feature.Support
-	Use(ctx context.Context, f feature.Feature) error
+	Level() wire.Level
 	HadAuth() bool
 	NoteAuth(enabled bool) error
 	NoteUsers(r kv.Record) error

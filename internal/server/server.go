@@ -24,7 +24,6 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/backup/online"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
@@ -134,9 +133,8 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
 		s.node.OnStatus(s.clients.users.CompleteStatus)
-		maySetBack := func() bool { return s.node.Support().Has(feature.Setbacks) }
-		stopDefault := timeline.Record(s.node, s.node.LastAssigned, maySetBack, c.Node.Logger)
-		stopTenants := timeline.RecordTenants(s.node, maySetBack, c.Node.Logger)
+		stopDefault := timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
+		stopTenants := timeline.RecordTenants(s.node, c.Node.Logger)
 		s.stopTimes = func() { stopDefault(); stopTenants() }
 	}
 	return err

@@ -106,21 +106,19 @@ func testWatchesOfSeveralTenants(t *testing.T) {
 	}
 }
 
-// A tenant's backup has its name, except for the client of 0.3.0, which asks for trailers.
-func TestBackupForAnEarlierClient(t *testing.T) { virtual.Test(t, testBackupForAnEarlierClient) }
+// A tenant's backup has its name.
+func TestBackupNamesItsTenant(t *testing.T) { virtual.Test(t, testBackupNamesItsTenant) }
 
-func testBackupForAnEarlierClient(t *testing.T) {
+func testBackupNamesItsTenant(t *testing.T) {
 	l := newLandlord(t)
 	l.addPrefix("a")
-	for te, named := range map[string]bool{"": true, "trailers": false} {
-		url := "http://a:a@" + l.config.Client + "/v1/backup"
-		req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
-		req.Header.Set("TE", te)
-		req.Close = true
-		resp := send(t, req)
-		sum := must(backup.Read("backup", resp.Body, backup.Sink{}))
-		if must(0, resp.Body.Close()); (sum.Owner != nil) != named {
-			t.Errorf("with TE %q, the owner is %+v", te, sum.Owner)
-		}
+	url := "http://a:a@" + l.config.Client + "/v1/backup"
+	req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+	req.Close = true
+	resp := send(t, req)
+	sum := must(backup.Read("backup", resp.Body, backup.Sink{}))
+	must(0, resp.Body.Close())
+	if sum.Owner == nil {
+		t.Error("the backup has no owner")
 	}
 }

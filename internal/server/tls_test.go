@@ -54,9 +54,6 @@ func (g *guestBook) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse,
 // Ledger implements auth.Sharer.
 func (g *guestBook) Ledger() *admission.Ledger { return g.ledger }
 
-// CheckShares implements auth.Sharer.
-func (*guestBook) CheckShares() error { return nil }
-
 // makeCertificates creates an authority, a node's certificate and a client's in a
 // directory.
 func makeCertificates(t *testing.T, dir string) (node, client certs.Files) {

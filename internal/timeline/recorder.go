@@ -37,10 +37,9 @@ func Current(ctx context.Context, c Cluster) (kv.Revision, error) {
 // does not assign revisions, or does not know the time.
 type Source func(context.Context) (kv.Revision, time.Time)
 
-// Record samples the revision until stop is called. Each node calls it. maySetBack reports whether
-// all nodes can read a setback. Until then, the samples of a clock that is behind are left out.
-func Record(c Cluster, assigned Source, maySetBack func() bool, log *slog.Logger) (stop func()) {
-	r := &recorder{cluster: c, lastAssigned: assigned, maySetBack: maySetBack, log: log}
+// Record samples the revision until stop is called. Each node calls it.
+func Record(c Cluster, assigned Source, log *slog.Logger) (stop func()) {
+	r := &recorder{cluster: c, lastAssigned: assigned, log: log}
 	return start(r.run)
 }
 
@@ -72,7 +71,6 @@ func everyInterval(ctx context.Context, step func()) {
 type recorder struct {
 	cluster      Cluster
 	lastAssigned Source
-	maySetBack   func() bool
 	log          *slog.Logger
 	sampler
 }
@@ -96,7 +94,7 @@ func (r *recorder) step(ctx context.Context, timeout time.Duration) {
 	if len(r.unsaved) == 0 {
 		return
 	}
-	if err := r.save(ctx, r.cluster, r.maySetBack); err != nil {
+	if err := r.save(ctx, r.cluster); err != nil {
 		r.log.Debug("the times of revisions are not saved yet", "error", err)
 		return
 	}
@@ -119,7 +117,7 @@ func (s *sampler) add(rev kv.Revision, at time.Time) {
 }
 
 // save adds the unsaved samples to the records. It is idempotent.
-func (s *sampler) save(ctx context.Context, c Cluster, maySetBack func() bool) error {
+func (s *sampler) save(ctx context.Context, c Cluster) error {
 	recent, version, err := readRecord(ctx, c, kv.RecordRecentTimes)
 	if err != nil {
 		return err
@@ -133,17 +131,11 @@ func (s *sampler) save(ctx context.Context, c Cluster, maySetBack func() bool) e
 		}
 		fresh = s.unsaved
 	}
-	isChanged, skipped := false, false
-	for _, next := range fresh {
-		if skipped {
-			next.From = 0
-		}
-		if skipped = recent.isSetBack(next) && !maySetBack(); !skipped {
-			recent, isChanged = recent.Add(next), true
-		}
-	}
-	if !isChanged {
+	if len(fresh) == 0 {
 		return nil
+	}
+	for _, next := range fresh {
+		recent = recent.Add(next)
 	}
 	return storeRecent(ctx, c, recent, version)
 }

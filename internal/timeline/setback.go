@@ -6,8 +6,7 @@ const (
 	// skewMax is how far, in milliseconds, a sample may be before the last one without a setback.
 	// The clocks of two leaders differ a little.
 	skewMax = 2000
-	// timeCycle is the modulus of encoded times: 557 years. An earlier release takes a setback for
-	// a clock that is that far ahead, and replaces the samples after it with its next one.
+	// timeCycle is the modulus of encoded times: 557 years.
 	timeCycle = 1 << 44
 )
 

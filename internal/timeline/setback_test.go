@@ -37,7 +37,7 @@ func TestClocksJump(t *testing.T) {
 						right[c.revision] = now
 					}
 				}
-				before, err := line, s.save(t.Context(), c, always)
+				before, err := line, s.save(t.Context(), c)
 				line, _ = Recorded(t.Context(), c, c.revision)
 				if len(line) != int(c.revision) || !slices.Equal(line[:len(before)], before) {
 					t.Fatalf("%v: %v has changed the samples: %v", offsets, offset, err)
@@ -50,15 +50,5 @@ func TestClocksJump(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func TestNoSetbackBesideEarlierReleases(t *testing.T) {
-	c := &cluster{revision: 3}
-	s := sampler{seen: 3, unsaved: Line{{1, 0, 9000}, {2, 100, 200}, {3, 9500, 9750}}}
-	err := s.save(t.Context(), c, func() bool { return false })
-	line, _ := Recorded(t.Context(), c, 3)
-	if !slices.Equal(line, Line{{1, 0, 9000}, {3, 9000, 9750}}) {
-		t.Error(line, err)
 	}
 }

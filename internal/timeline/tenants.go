@@ -36,8 +36,8 @@ type Node interface {
 type Delayed interface{ RequestTimes(ctx context.Context) }
 
 // RecordTenants is Record for the tenants. Each has its samples in records of its own.
-func RecordTenants(n Node, maySetBack func() bool, log *slog.Logger) (stop func()) {
-	ts := &tenants{node: n, maySetBack: maySetBack, log: log, byID: map[kv.ShardID]*tenant{}}
+func RecordTenants(n Node, log *slog.Logger) (stop func()) {
+	ts := &tenants{node: n, log: log, byID: map[kv.ShardID]*tenant{}}
 	n.OnTimesRequest(ts.request)
 	return start(func(ctx context.Context) {
 		defer ts.saves.Wait()
@@ -46,10 +46,9 @@ func RecordTenants(n Node, maySetBack func() bool, log *slog.Logger) (stop func(
 }
 
 type tenants struct {
-	node       Node
-	maySetBack func() bool
-	log        *slog.Logger
-	saves      sync.WaitGroup
+	node  Node
+	log   *slog.Logger
+	saves sync.WaitGroup
 
 	mu sync.Mutex // guards what follows, and each tenant
 	// byID has the tenants that this node leads, or of which it has unsaved samples.
@@ -125,7 +124,7 @@ func (ts *tenants) save(ctx context.Context, id kv.ShardID, samples *sampler) {
 	defer cancel()
 	store, err := ts.node.Tenant(ctx, id)
 	if err == nil {
-		err = samples.save(ctx, store, ts.maySetBack)
+		err = samples.save(ctx, store)
 	}
 	isDone := err == nil || errors.Is(err, kv.ErrTenantNotFound)
 	if !isDone {

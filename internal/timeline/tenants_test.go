@@ -34,7 +34,7 @@ func (l *leader) EachLedTenant(_ context.Context, visit func(kv.ShardID, kv.Revi
 func TestNewLeaderSavesSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{cluster: &cluster{revision: 7}}
-		defer RecordTenants(l, always, slog.New(slog.DiscardHandler))()
+		defer RecordTenants(l, slog.New(slog.DiscardHandler))()
 		time.Sleep(2 * time.Second)
 		saved, _, err := readRecord(t.Context(), l, kv.RecordRecentTimes)
 		if err != nil || saved.Last().Revision != 7 {
@@ -47,7 +47,7 @@ func TestNewLeaderSavesSoon(t *testing.T) {
 func TestRecordTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{cluster: &cluster{revision: 1}}
-		defer RecordTenants(l, always, slog.New(slog.DiscardHandler))()
+		defer RecordTenants(l, slog.New(slog.DiscardHandler))()
 		for range 100 {
 			time.Sleep(350 * time.Millisecond)
 			l.locked(func() { l.revision++ })

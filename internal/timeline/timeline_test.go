@@ -52,8 +52,6 @@ func (c *cluster) Range(context.Context, kv.RangeRequest) (r kv.RangeResponse, _
 	return r, nil
 }
 
-func always() bool { return true }
-
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{revision: 1}
 	for node := range 2 {
@@ -64,7 +62,7 @@ func newCluster(t *testing.T) *cluster {
 				last = c.revision
 			}
 			return last, time.Now()
-		}, always, slog.New(slog.DiscardHandler)))
+		}, slog.New(slog.DiscardHandler)))
 	}
 	return c
 }

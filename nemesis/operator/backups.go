@@ -143,7 +143,6 @@ func (c *cluster) restoreAt() {
 // archivedTime returns a time between two scheduled backups, and the ledgers of then. With users,
 // that is just after a change of tenants.
 func (c *cluster) archivedTime() (string, ledgers) {
-	c.finishUpgrade() // older releases keep no changes of tenants
 	c.awaitScheduled()
 	if c.has(users) {
 		pick(c.rng, []func(){c.claim, c.renewShards})()

@@ -46,7 +46,7 @@ func (o *options) runScript(s script, dir string) (passed script, err error) {
 		return passed, err
 	}
 	defer func() { _ = file.Close() }()
-	c := &cluster{setup: s.setup, older: o.older[s.setup&olderRelease]}
+	c := &cluster{setup: s.setup, older: o.older}
 	c.rng = rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, o.seed, s))))
 	c.shell = shell{dir: dir, env: c.variables, transcript: log.New(file, "", log.Lmicroseconds)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())

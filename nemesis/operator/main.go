@@ -29,8 +29,8 @@ type options struct {
 	parallel              int
 	list                  bool
 	scripts               []script
-	// older has the programs of the releases that the scripts begin with.
-	older map[setup]string
+	// older is the program of the previous release, if a script begins with that.
+	older string
 }
 
 func main() {
@@ -42,7 +42,7 @@ func main() {
 		}
 		return
 	}
-	exitIf(o.buildReleases(), exitBad) // while there is a network
+	exitIf(o.buildRelease(), exitBad) // while there is a network
 	inside, code, err := isolated()
 	exitIf(err, exitNotAllowed)
 	if !inside {
@@ -108,17 +108,11 @@ func pathFlag(path *string, name, usage string) {
 	})
 }
 
-func (o *options) buildReleases() (err error) {
-	o.older = map[setup]string{}
-	for release, commit := range releaseCommits {
-		if slices.ContainsFunc(o.scripts, func(s script) bool { return s.has(release) }) {
-			o.older[release], err = processes.BuildRelease(context.Background(), commit)
-			if err != nil {
-				return err
-			}
-		}
+func (o *options) buildRelease() (err error) {
+	if slices.ContainsFunc(o.scripts, func(s script) bool { return s.has(olderRelease) }) {
+		o.older, err = processes.BuildRelease(context.Background(), previousCommit)
 	}
-	return nil
+	return err
 }
 
 // run runs all scripts, even after one has failed.

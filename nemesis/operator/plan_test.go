@@ -92,7 +92,7 @@ func TestSample(t *testing.T) {
 func TestImpossibleScripts(t *testing.T) {
 	for _, text := range []string{
 		"ssl: backup", "tls: copy", "named-tenants: backup", "users: rewind", ": upgrade!",
-		"five-nodes: recover-alone", "0.2.0 0.3.0: backup",
+		"five-nodes: recover-alone",
 	} {
 		if _, err := parseScript(text); err == nil {
 			t.Errorf("%q is accepted", text)

@@ -24,9 +24,7 @@ func (c *cluster) loseAllBut(survivors []*node, changeMap func()) loss {
 	checked := c.ledgers()
 	if c.rng.IntN(3) > 0 {
 		c.kill(survivors[0])
-		if !c.upgrading() {
-			changeMap()
-		}
+		changeMap()
 	}
 	c.write()
 	lost := without(c.nodes, survivors...)

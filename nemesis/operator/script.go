@@ -21,32 +21,26 @@ const (
 	rocksDB
 	// fiveNodes are more than a shard's replicas, so that a recovery can lose all of these.
 	fiveNodes
-	// An older release founds the cluster, and takes its first writes and its first backup. The
-	// first step finds one node upgraded.
-	from020
-	from030
+	// The previous release founds the cluster, and takes its first writes and its first backup.
+	// The first step finds one node upgraded.
+	olderRelease
 
-	anyTenants   = namedTenants | prefixTenants
-	olderRelease = from020 | from030
+	anyTenants = namedTenants | prefixTenants
 )
 
 // featureNames are in the order of the bits.
 var featureNames = []string{
 	"users", "tls", "shards", "named-tenants", "prefix-tenants", "rocksdb", "five-nodes",
-	"0.2.0", "0.3.0",
+	"previous",
 }
 
-var releaseCommits = map[setup]string{from020: "9c5eeddf", from030: "0636f3cd"}
+// previousCommit is that of the release from which a cluster can roll to this source.
+const previousCommit = "b6e417a3"
 
 // has reports whether s has any of these features.
 func (s setup) has(features setup) bool { return s&features != 0 }
 
-func (s setup) valid() bool {
-	if s.has(anyTenants) && !s.has(users) {
-		return false
-	}
-	return !s.has(from020) || !s.has(from030|anyTenants)
-}
+func (s setup) valid() bool { return s.has(users) || !s.has(anyTenants) }
 
 func allSetups() (all []setup) {
 	for s := range setup(1) << len(featureNames) {

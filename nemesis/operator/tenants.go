@@ -57,19 +57,10 @@ func (c *cluster) replaceData(o *owner, past ledger, line string) {
 	o.ledger = slices.Concat(past, o.ledger[len(before[o]):].doubted())
 }
 
-// runOnline runs a command amid writes, and returns the ledgers from before. During an upgrade the
-// command may refuse, and has to succeed afterwards.
+// runOnline runs a command amid writes, and returns the ledgers from before.
 func (c *cluster) runOnline(line string, idle ...*owner) ledgers {
 	before := c.ledgers()
-	var out string
-	var err error
-	c.amidWrites(func() { out, err = c.try(line) }, idle...)
-	if c.upgrading() && isRefusal(out, err) {
-		c.check()
-		c.finishUpgrade()
-		return c.runOnline(line, idle...)
-	}
-	c.must(err)
+	c.amidWrites(func() { c.run("%s", line) }, idle...)
 	return before
 }
 
@@ -79,10 +70,6 @@ func (c *cluster) claim() {
 	o := c.addPrefixOwner()
 	c.writeTo(c.nodes, root, o)
 	c.amidWrites(func() { c.permit(o.user, o.prefix+" --prefix") })
-	if !c.has(prefixTenants) && c.upgrading() {
-		c.refuses("tenant create %s --prefix %s", o.tenant, o.prefix)
-	}
-	c.finishUpgrade()
 	c.amidWrites(func() {
 		if !c.has(prefixTenants) {
 			c.run("tenant create %s --prefix %s", o.tenant, o.prefix)

@@ -175,7 +175,7 @@ func (c *cluster) changeMap(
 		if err != nil || next.Version() == 0 {
 			return err
 		}
-		return c.call(m, worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}).Err
+		return c.call(m, worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}).Err
 	})
 }
 

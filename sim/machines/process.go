@@ -201,7 +201,7 @@ func (p *process) letIn(n lifecycle.Newcomer, answer func(lifecycle.Joined, erro
 		done(id, err)
 		return
 	}
-	p.store.submit(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}},
+	p.store.submit(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}},
 		func(r worker.Reply) { done(id, r.Err) })
 }
 

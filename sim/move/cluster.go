@@ -41,8 +41,6 @@ type cluster struct {
 	hidden bool
 	// recovers is sim.Options.Recovers. While halted, no node starts.
 	recovers, halted bool
-	// mixed means that a node runs an earlier release at first.
-	mixed bool
 	// saves counts the calls of follow.Config.Save.
 	saves int
 	// configured, unless it is nil, may change the configuration of each new process.

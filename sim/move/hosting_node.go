@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -79,8 +78,6 @@ func (h *host) DescribeTenant(_ context.Context, id kv.ShardID) ([]kv.TenantShar
 	return []kv.TenantShard{s}, nil
 }
 
-func (h *host) Support() feature.Support { return feature.All(feature.Current) }
-
 func (h *host) ShardMap() *placement.Map {
 	h.w.await(forever, h.node.Serves)
 	return h.node.Map()
@@ -110,7 +107,7 @@ func (h *host) ChangeMap(ctx context.Context, c tenancy.Command) error {
 			return err
 		}
 		h.run.noteProposal(&m, &next)
-		err = h.do(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}).Err
+		err = h.do(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}).Err
 		if err == nil {
 			h.run.noteMap(h, &next)
 		}

@@ -297,7 +297,7 @@ func (w *world) split() {
 		}
 		next, err := p.node.Map().PlanSplit([]byte(drive.Splits(2)[0]))
 		if err == nil {
-			err = p.do(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}).Err
+			err = p.do(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}).Err
 		}
 		return cmp.Or(err, errors.New("it is only planned"))
 	})

@@ -105,9 +105,6 @@ func (p *process) Standing() kv.Standing {
 }
 
 func (p *process) Follow(_ context.Context, req wire.Follow) (wire.Followed, error) {
-	if err := p.checkFeatures(&req); err != nil {
-		return wire.Followed{}, err
-	}
 	r := p.do(worker.Request{Follow: &req})
 	if f := r.Followed; f != nil && p.tenant.IsTenant() {
 		p.hear(worker.TenantMode{Mode: f.Mode, Epoch: f.Epoch, Leader: p.heard.Leader})

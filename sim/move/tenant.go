@@ -81,7 +81,7 @@ func (p *process) changeMap(change func(*placement.Map) bool) error {
 	if next.Tenants = slices.Clone(next.Tenants); !change(&next) {
 		return nil
 	}
-	return p.do(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}).Err
+	return p.do(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}).Err
 }
 
 // moveTenant tries to place the tenant on all nodes but this one.

@@ -1,10 +1,8 @@
 package etcdapi
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -44,18 +42,12 @@ func (s *clusterServer) MemberList(
 	return &pb.MemberListResponse{Header: s.api.header(ctx, 0), Members: members}, nil
 }
 
-// catchUp gets the current members. It reads beside that, since a refresh does not prove a quorum:
-// nodes of earlier versions answer it without one.
+// catchUp gets the current members, which needs a majority of the system shard.
 func (s *clusterServer) catchUp(ctx context.Context) error {
-	var refreshed error
-	var refresh sync.WaitGroup
-	if s.refreshMap != nil {
-		refresh.Go(func() { refreshed = s.refreshMap(ctx) })
+	if s.refreshMap == nil {
+		return nil
 	}
-	inTenant, _ := s.api.users.AsNodeInTenant(ctx)
-	_, err := s.api.currentRevision(inTenant)
-	refresh.Wait()
-	return cmp.Or(err, refreshed)
+	return s.refreshMap(ctx)
 }
 
 func (s *clusterServer) members(ctx context.Context) ([]*pb.Member, error) {

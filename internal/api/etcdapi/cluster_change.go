@@ -48,10 +48,6 @@ func (s *clusterServer) MemberAdd(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	isLearner := func(n kv.NodeStatus) bool { return n.ID == id && n.Learner }
-	if r.IsLearner && !slices.ContainsFunc(st.Nodes, isLearner) {
-		s.promotions.members.Store(id, nil) // during an upgrade it is promoted automatically
-	}
 	members := s.membersOf(st.Nodes)
 	added := s.member(&kv.NodeStatus{ID: id, Peer: peer})
 	added.IsLearner = r.IsLearner

@@ -37,18 +37,6 @@ func (leaderlessStore) Range(context.Context, kv.RangeRequest) (kv.RangeResponse
 	return kv.RangeResponse{}, kv.ErrNoLeader
 }
 
-// A node of an earlier version answers a refresh even if it does not lead.
-func TestMemberListNeedsMajorityDuringUpgrade(t *testing.T) {
-	store := kvfake.New()
-	client := pb.NewClusterClient(serve(t, etcdapi.Options{
-		Store: leaderlessStore{store}, Maintainer: store, RefreshMap: store.RefreshMap,
-	}))
-	_, err := client.MemberList(t.Context(), &pb.MemberListRequest{Linearizable: true})
-	if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
-		t.Errorf("the list gives %v, want no leader", err)
-	}
-}
-
 // fixedMembers has a given status, and removes nobody.
 type fixedMembers struct {
 	*kvfake.Store

@@ -59,12 +59,9 @@ func addMetrics(ctx context.Context, sum *follow.Metrics, by *http.Transport, of
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("status %s", resp.Status)
 	}
-	isMiruvor, hasFence := false, false
 	lines := bufio.NewScanner(io.LimitReader(resp.Body, metricsBytesMax))
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
-		isMiruvor = isMiruvor || strings.HasPrefix(name, "miruvor_")
-		hasFence = hasFence || strings.HasPrefix(name, "miruvor_follow_")
 		if name == "etcd_debugging_mvcc_watcher_total" {
 			watches, err := strconv.ParseFloat(value, 64)
 			if err != nil {
@@ -73,6 +70,5 @@ func addMetrics(ctx context.Context, sum *follow.Metrics, by *http.Transport, of
 			sum.Watches += int(watches)
 		}
 	}
-	sum.IgnoresFence = sum.IgnoresFence || isMiruvor && !hasFence && lines.Err() == nil
 	return lines.Err()
 }

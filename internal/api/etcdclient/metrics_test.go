@@ -11,9 +11,8 @@ import (
 
 func TestMetrics(t *testing.T) {
 	for page, want := range map[string]follow.Metrics{
-		"etcd_debugging_mvcc_watcher_total 1e+06":       {Watches: 2e6},
-		"miruvor_ready 1":                               {IgnoresFence: true},
-		"miruvor_follow_lag_seconds 0\nmiruvor_ready 1": {},
+		"etcd_debugging_mvcc_watcher_total 1e+06": {Watches: 2e6},
+		"miruvor_ready 1":                         {},
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintln(w, page)

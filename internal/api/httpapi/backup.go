@@ -33,9 +33,8 @@ func (a *backupAPI) backup(w http.ResponseWriter, r *http.Request) error {
 	q := parseQuery(r, "revision")
 	req := online.BackupRequest{
 		Revision: q.revision("revision"), Whole: r.Header.Get(kvjson.TenantHeader) == "",
-		Unnamed: isFromRelease030(r),
+		Anonymous: r.Header.Get(kvjson.ReadsOwner) == "true",
 	}
-	req.Anonymous = req.Unnamed || r.Header.Get(kvjson.ReadsOwner) == "true"
 	if q.err != nil {
 		return q.err
 	}
@@ -55,12 +54,6 @@ func (a *backupAPI) backup(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set(kvjson.ErrorTrailer, err.Error())
 	return nil
-}
-
-// isFromRelease030 recognizes miruvor backup of 0.3.0, which refuses a file that names its tenant.
-func isFromRelease030(r *http.Request) bool {
-	return r.Header.Get("TE") == "trailers" && r.Header.Get(kvjson.ReadsOwner) == "" &&
-		strings.HasPrefix(r.UserAgent(), "Go-http-client/")
 }
 
 // download is a response of any length. It sends the header with the first bytes.

@@ -187,8 +187,7 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// removeNode handles DELETE /v1/nodes/{node}. It answers once the node has left, with the
-// status and the body that clients of earlier versions expect.
+// removeNode handles DELETE /v1/nodes/{node}. It answers once the node has left.
 func (a *clusterAPI) removeNode(w http.ResponseWriter, r *http.Request) error {
 	if err := requireEmpty(w, r); err != nil {
 		return err

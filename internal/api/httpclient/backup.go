@@ -20,21 +20,16 @@ var ErrBrokenOff = errors.New("the backup broke off")
 const backupSilenceMax = time.Minute
 
 // Backup passes to read the backup that a node writes: of the client's tenant as of a revision, 0
-// for now, and of all others if root has chosen none. It returns errors.ErrUnsupported from a
-// release before 0.3.0.
+// for now, and of all others if root has chosen none.
 func (c *Client) Backup(ctx context.Context, at kv.Revision, read func(io.Reader) error) error {
 	call := &call{
 		method: http.MethodGet, path: "/v1/backup",
 		query: readOptions(&kv.RangeRequest{Revision: at}),
 	}
-	err := c.eachEndpoint(ctx, func(to *url.URL) (bool, error) {
+	return c.eachEndpoint(ctx, func(to *url.URL) (bool, error) {
 		err := c.backupAt(ctx, to, call, read)
 		return !errors.Is(err, ErrBrokenOff), err
 	})
-	if errors.Is(err, errNoRoute) {
-		return kv.Because(errors.ErrUnsupported, "the node's version of Miruvor has no tenants")
-	}
-	return err
 }
 
 func (c *Client) backupAt(

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -43,10 +42,7 @@ func (c *Client) Run(ctx context.Context, job Job, result any) error {
 		}
 		return true, err
 	})
-	if job.Path == ComparePath && errors.Is(err, errNoRoute) {
-		return kv.Because(err, "the node runs Miruvor before 0.4.0, which compares no replicas")
-	}
-	return explainOld(err)
+	return err
 }
 
 func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) error {
@@ -115,27 +111,12 @@ func (c *Client) RevisionAt(
 	ctx context.Context, keys kv.Range, at string,
 ) (m timeline.Moment, err error) {
 	call := &call{method: http.MethodGet, path: "/v1/revision", query: RangeQuery(keys)}
-	hasKeys := len(call.query) > 0
 	call.query.Set("at", at)
 	got, err := c.do(ctx, call)
-	switch {
-	case hasKeys && errors.Is(err, kv.ErrInvalid) && strings.Contains(err.Error(), "is unknown"):
-		return c.RevisionAt(ctx, kv.Range{}, at) // release 0.3.0 takes no keys
-	case err == nil:
+	if err == nil {
 		err = got.decode(call, &m)
-	case got != nil && got.status == http.StatusMethodNotAllowed:
-		err = errNoRoute
 	}
-	return m, explainOld(err)
-}
-
-// explainOld names the cause of a missing route.
-func explainOld(err error) error {
-	if errors.Is(err, errNoRoute) {
-		return kv.Because(err, "the node runs Miruvor before 0.3.0, which has no du, "+
-			"history, undo and --at")
-	}
-	return err
+	return m, err
 }
 
 // RangeQuery returns the parameters for a range of keys.

@@ -53,8 +53,5 @@ func (c *Client) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChan
 }
 
 func shardChange(id kv.ShardID, unchanged *bool, warning string) kv.ShardChange {
-	return kv.ShardChange{
-		Shard: id, Unchanged: unchanged != nil && *unchanged, Unsure: unchanged == nil,
-		Warning: warning,
-	}
+	return kv.ShardChange{Shard: id, Unchanged: unchanged != nil && *unchanged, Warning: warning}
 }

@@ -3,7 +3,6 @@ package httpclient
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -25,14 +24,10 @@ func (c *Client) AuthEnabled(ctx context.Context) (bool, error) {
 	return j.Enabled != nil && *j.Enabled, err
 }
 
-// ExportUsers returns the users and roles in backup form, or nil if the server's version
-// has no users.
+// ExportUsers returns the users and roles in backup form.
 func (c *Client) ExportUsers(ctx context.Context) (*auth.Tables, error) {
 	var t auth.Tables
 	err := c.exchange(ctx, http.MethodGet, authPath+"/export", nil, &t)
-	if errors.Is(err, errNoRoute) {
-		return nil, nil //nolint:nilnil // having no users is not an error
-	}
 	return &t, err
 }
 

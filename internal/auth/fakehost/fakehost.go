@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/hosting"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
@@ -102,11 +103,8 @@ func (h *Host) DescribeTenant(ctx context.Context, id kv.ShardID) ([]kv.TenantSh
 // RefreshMap implements auth.Host.
 func (*Host) RefreshMap(context.Context) error { return nil }
 
-// Support implements auth.Host.
-func (*Host) Support() feature.Support { return feature.All(feature.Current) }
-
-// Use implements auth.Host.
-func (*Host) Use(context.Context, feature.Feature) error { return nil }
+// Level implements auth.Host.
+func (*Host) Level() wire.Level { return feature.Current }
 
 // HadAuth implements auth.Host.
 func (h *Host) HadAuth() bool { return h.hadAuth.Load() }
@@ -150,4 +148,28 @@ func (h *Host) AskAll(_ context.Context, topic string, query []byte) (all []mete
 		all = append(all, meter.Answer{Node: kv.NodeID(i + 1), Data: f(query)})
 	}
 	return all
+}
+
+// AddDetached adds a shard that is in no catalog to any node, as a restore leaves one. It returns
+// once the shard serves.
+func AddDetached(
+	ctx context.Context, n hosting.Node, name string, quotaBytes int64,
+) (shard kv.ShardID, _ error) {
+	room, err := n.Room(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = n.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		next, err := m.AddTenant(name, quotaBytes, room.Reports, room.Directories)
+		shard = next.System.LastTenant
+		return next, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	store, err := n.Tenant(ctx, shard)
+	if err == nil {
+		_, err = store.Alarms(ctx) // it needs a leader and a quorum
+	}
+	return shard, err
 }

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -19,7 +18,6 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
@@ -114,15 +112,9 @@ func (b *backupCommand) fetch(cmd *cobra.Command, node storeWithTimeout, to io.W
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	defer func() { _ = stream.Close() }()
-	from := bufio.NewReaderSize(stream, 64<<10)
-	head, err := from.Peek(etcdfile.HeadBytes)
-	if err == nil && !etcdfile.Begins(head) {
-		return kv.Invalid("the node has an earlier version of Miruvor, which gives no snapshots " +
-			"of etcd")
-	}
 	bar := term.NewMeter(cmd.ErrOrStderr(), "bytes", -1)
 	defer bar.End()
-	if _, err := io.Copy(&meteredWriter{to: to, tell: bar.Set}, from); err != nil {
+	if _, err := io.Copy(&meteredWriter{to: to, tell: bar.Set}, stream); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
 	"io"
 
@@ -33,9 +32,6 @@ func (b *backupCommand) write(
 		sum, err = write(cmd, client, w)
 		return err
 	})
-	if errors.Is(err, errors.ErrUnsupported) && refusal != nil {
-		return sum, refusal
-	}
 	return sum, err
 }
 

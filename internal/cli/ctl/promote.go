@@ -216,11 +216,11 @@ func describeFence(r *follow.Result) string {
 	case r.SourceFence == kv.SourceDenied:
 		return fmt.Sprintf("! the old source (%s) runs and may take writes. It refuses the "+
 			"credentials, so it can't be fenced. Stop it.", source)
-	case r.SourceFence == kv.SourceUnknown, r.SourceFence == "" && r.Loss != nil:
+	case r.SourceFence == kv.SourceUnknown:
 		return fmt.Sprintf("The old source (%s) may take writes. Keep it stopped, or start it "+
 			"with --follow as the standby. If it is gone for good, say so with --source-gone.",
 			source)
-	case r.SourceFence == kv.SourceFenced, r.SourceFence == "": // from a server before 0.4.0
+	case r.SourceFence == kv.SourceFenced:
 		return fmt.Sprintf("Now stop the old source (%s), or delete it if it is a tenant, and "+
 			"say so with --source-gone. It is fenced by an alarm CORRUPT, but an etcd still "+
 			"serves old reads and renews leases. Do not disarm that alarm. A Miruvor can instead "+

@@ -167,7 +167,7 @@ func printPlan(out io.Writer, plan *recovery.Plan) error {
 	if plan.Shards[0].State != recovery.Complete {
 		text += " The last changes of leases and users may be gone, even auth enable."
 		if len(plan.Tenants) > 0 && plan.Map.System.Catalog == 0 {
-			text += " A tenant that 0.3.0 has just made may be detached, and its prefix empty: " +
+			text += " A tenant that was just made may be detached, and its prefix empty: " +
 				"see miruvor tenant list."
 		}
 	}

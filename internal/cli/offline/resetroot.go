@@ -58,8 +58,8 @@ func awaitReset(ctx context.Context, request datadir.RootReset) error {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return errors.New("no node has confirmed the password: one of release 0.4.0 or later " +
-				"must run on this directory, and have a quorum. See its log")
+			return errors.New("no node has confirmed the password: one must run on this " +
+				"directory, and have a quorum. See its log")
 		}
 	}
 	return nil

@@ -1,20 +1,20 @@
-// Package feature has the table of all that an earlier release does not know, and decides what a
-// cluster of several releases may use. It is pure, and anyone may call it.
+// Package feature says what this release adds to the one before, and when a cluster of both may use
+// that. It is pure, and anyone may call it.
 //
-// Each node tells its peers one number, its level. It has all features up to that level.
+// Each node tells its peers one number, its level. It has all features up to that level. The level
+// of a cluster is the lowest of all its members, also of those that are down.
 //
-//	greetings ──> placement.Levels ──> Support ──> Has, Check
-//
-// Workers, replicas and node.Node each have the current Support.
+//	greetings ──> placement.Levels ──> the cluster's level ──> Feature.Check
 //
 // Invariants:
 //
-//  1. A released level never changes its meaning. All features that a release adds share one new
-//     level. Up to 21, a level was also the number of the highest kind of log entry.
-//  2. No other package compares levels to decide what it may use.
-//  3. A higher level alone bars no downgrade. Only the use of a feature does.
+//  1. A node works only with its own release and the one before. Package node refuses other peers,
+//     so no code asks whether they have a feature.
+//  2. A released level never changes its meaning. All features that a release adds share one level.
+//  3. A higher level alone bars no downgrade. Only a format does.
 //
-// To add a feature, give it a constant and a row in table.go, and a row in
-// docs/reference/versions.md. Call Has or Check before each use. If it has a format, store the
-// map of placement.Map.Use before the first.
+// To add a feature, give it a constant here and a row in docs/reference/versions.md, and call Check
+// before each use. After a release, raise Previous and FormatMin, and delete its features.
+//
+// Source: decision 74 (docs/decisions).
 package feature

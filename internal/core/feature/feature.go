@@ -1,107 +1,50 @@
 package feature
 
 import (
-	"cmp"
-
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Feature is a row of the table.
-type Feature uint8
-
-// String returns the feature's name in the manual.
-func (f Feature) String() string { return table[f].name }
-
-// Level returns the lowest level that has the feature.
-func (f Feature) Level() wire.Level { return table[f].level }
-
-// In reports whether a node of a level has the feature.
-func (f Feature) In(level wire.Level) bool { return level >= f.Level() }
-
-// Release returns the first release that has the feature, such as "0.3.0".
-func (f Feature) Release() string {
-	i := 0
-	for !f.In(releases[i].level) {
-		i++
-	}
-	return releases[i].name
-}
-
-// Format returns the least format of a data directory that has used the feature, 0 for any.
-func (f Feature) Format() int { return table[f].format }
-
-// FormatMax returns the newest format of a data directory.
-func FormatMax() (format int) {
-	for f := range count {
-		format = max(format, f.Format())
-	}
-	return format
-}
-
-// WithFormat returns the first feature that has a format, or the newest one for an unknown format.
-func WithFormat(format int) Feature {
-	for f := range count {
-		if f.Format() == format {
-			return f
-		}
-	}
-	return count - 1
-}
-
-// Missing returns the kv.ErrInvalid for a node whose request or answer shows that it lacks the
-// feature.
-func (f Feature) Missing() error {
-	return kv.Invalid("a node has an earlier version of Miruvor than %s, without %v; finish the "+
-		"upgrade", f.Release(), f)
-}
-
-// Scope says which nodes must have a feature before it is used. Each includes those before it.
-type Scope uint8
-
+// The level of this source, and that of the release before.
 const (
-	// Server is the node that gets a request. Nothing is checked before: the answer shows whether
-	// it has the feature, and Missing says so.
-	Server Scope = iota
-	// Replicas are the nodes that have a replica of any shard now. Since 0.2.0 replicas move during
-	// an upgrade, so this is not enough for anything new that is stored.
-	Replicas
-	// Running adds the members that have told their level, and all founders until the map first
-	// changes. So a spare member that never starts holds nothing back.
-	Running
-	// Members are all members, also those that are down. It is for what is stored.
-	Members
-
-	scopes
+	Current  wire.Level = 23
+	Previous wire.Level = 22
 )
 
-// Support has the lowest level in each scope of a cluster. The zero value has no feature.
-type Support [scopes]wire.Level
+// The names of the same two releases, for messages.
+const (
+	CurrentRelease  = "0.5.0"
+	PreviousRelease = "0.4.0"
+)
 
-// All returns the support of a cluster whose nodes have the same level.
-func All(level wire.Level) (s Support) {
-	for scope := range s {
-		s[scope] = level
-	}
-	return s
-}
+// The formats of a data directory. A program refuses a directory whose format it does not know.
+const (
+	// FormatMin is the format of every directory in which this source has run its replicas. It is
+	// the newest that the previous release reads, so a node can go back to that, but no further.
+	FormatMin = 5
+	// FormatHistories is the format of a cluster whose restore has raised the revisions, or has
+	// named the history that it continues. The previous release can't be a member of it.
+	FormatHistories = 6
+	// FormatMax is the newest format that this source reads.
+	FormatMax = FormatHistories
+)
 
-// Add counts a node of a level in a scope, and in those that include it.
-func (s *Support) Add(scope Scope, level wire.Level) {
-	for ; scope < scopes; scope++ {
-		s[scope] = min(s[scope], level)
-	}
-}
+// Feature is something that the previous release lacks. Its text says what a caller has to wait
+// for.
+type Feature string
 
-// Has reports whether the cluster may use a feature.
-func (s Support) Has(f Feature) bool { return f.In(s[table[f].needs]) }
+// The features.
+const (
+	SignOuts  Feature = "a token can be signed out"
+	Histories Feature = "a restore can raise the revisions, or name its parent,"
+)
 
-// Check returns kv.ErrNotReady, with the feature's refusal, unless the cluster may use it.
-func (s Support) Check(f Feature) error {
-	if s.Has(f) {
+// Check returns kv.ErrNotReady unless a cluster of a level may use the feature.
+func (f Feature) Check(cluster wire.Level) error {
+	if cluster >= Current {
 		return nil
 	}
 	return kv.Because(kv.ErrNotReady,
 		"%s once all nodes of the cluster are connected, and run Miruvor %s or later",
-		cmp.Or(table[f].refusal, f.String()+" can be used"), f.Release())
+		f, CurrentRelease)
 }

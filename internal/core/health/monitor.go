@@ -41,8 +41,6 @@ type Member struct {
 	Queued bool
 	// Stalls counts the last handshakes that have timed out, while short packets passed.
 	Stalls int
-	// Old is true if it runs a release that must not be probed.
-	Old bool
 }
 
 // Measured is the input of a round.
@@ -118,9 +116,7 @@ func (m *Monitor) Round(now wire.Instant, in *Measured) (probes []Probe) {
 		}
 		m.links[to.Node] = l
 		p := Probe{To: to.Node, SentAt: now, Long: l.round(to)}
-		if to.Connected && to.Old {
-			l.answered(now, p, nil) // its connection is all that it can show
-		} else if to.Connected {
+		if to.Connected {
 			probes = append(probes, p)
 		}
 		m.addLink(now, to.Node, l)

@@ -40,9 +40,6 @@ func TestMonitor(t *testing.T) {
 		"resets": {func(in *Measured, round int64) {
 			in.Members[1].Connects = uint64(round / 5)
 		}, LinkUnstable},
-		"an old release restarts": {func(in *Measured, round int64) {
-			in.Members[1].Old, in.Members[1].Connects = true, uint64(round/5)
-		}, ""},
 	} {
 		peer := &Facts{Hears: []kv.NodeID{1}, Disks: [diskCount]Disk{{Latency: 8 * ms}}}
 		m, now := NewMonitor(0, 1), wire.Instant(0)

@@ -1,12 +1,14 @@
 package lifecycle
 
 import (
+	"errors"
 	"iter"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // contact is an address that the machine asks for reports.
@@ -171,14 +173,14 @@ func (m *Machine) Heard(now wire.Instant, h *wire.Hello) error {
 		c.refuted = c.refuted && c.hello != nil && c.hello.Node == r.Node
 		c.hello, c.heardAt = r, now
 	}
-	if !isPeer || r.earlierRelease {
+	if !isPeer {
 		return nil
 	}
 	return m.enter(r.Founding, false)
 }
 
-// complete adds to a report what its sender has left out. A hello lists no nodes, nor does the
-// first map of an earlier release. They are taken to be the founders, but for the sender.
+// complete adds to a report what its sender has left out. A hello lists no nodes. They are taken
+// to be the founders, but for the sender.
 func (m *Machine) complete(r *Report, address string) {
 	r.address = address
 	if len(r.Nodes) > 0 {
@@ -187,9 +189,6 @@ func (m *Machine) complete(r *Report, address string) {
 	founders := slices.DeleteFunc(slices.Clone(m.cfg.Founders), func(n wire.Node) bool {
 		return n.Name == r.Node.Name
 	})
-	if len(founders) == len(m.cfg.Founders) && r.Map != nil {
-		founders = nil // it was founded by others
-	}
 	r.Nodes = Listed(append(founders, r.Node))
 }
 
@@ -198,7 +197,8 @@ func (m *Machine) reports() iter.Seq[*Report] {
 	return func(yield func(*Report) bool) {
 		for _, c := range m.contacts {
 			r := c.report
-			if r == nil && c.tried && c.hello != nil && m.standsForReport(c.hello) {
+			// A hello is enough if it has counted this directory as a founder.
+			if r == nil && c.tried && c.hello != nil && c.hello.Founding.Has(m.state.directory()) {
 				r = c.hello
 			}
 			if r != nil && r.Founding.Exists() && !yield(r) {
@@ -208,9 +208,16 @@ func (m *Machine) reports() iter.Seq[*Report] {
 	}
 }
 
-// standsForReport reports whether the hello of a node that answers no question is enough: it has
-// counted this directory as a founder, or it is a founder that may run the first release.
-func (m *Machine) standsForReport(hello *Report) bool {
-	return hello.Founding.Has(m.state.directory()) ||
-		hello.earlierRelease && len(hello.Nodes) == len(m.cfg.Founders)
+// ErrOldRelease is the result of a question to a node whose release is too old to be a peer.
+var ErrOldRelease = kv.Invalid("it runs too old a release")
+
+// findOldRelease returns the error of a contact with such a release, or nil. That node may have the
+// only data of the cluster, so none is founded beside it.
+func (m *Machine) findOldRelease() error {
+	for _, c := range m.contacts {
+		if errors.Is(c.err, ErrOldRelease) {
+			return c.err
+		}
+	}
+	return nil
 }

@@ -67,7 +67,7 @@ type EtcdState struct {
 	Self    EtcdMember `json:"self"`
 	// Members are those at the end of its log. They lack Self if that lags, or was removed.
 	Members []EtcdMember `json:"members"`
-	// Data is nil if the member runs release 0.3.0.
+	// Data is nil in a question, and from a member whose release compares no data.
 	Data *EtcdData `json:"data,omitempty"`
 }
 
@@ -84,7 +84,7 @@ type Takeover struct {
 	Source  EtcdID `json:"source"`
 	// Members has the position of each voter that had answered.
 	Members []EtcdMember `json:"members"`
-	// Compared is false if release 0.3.0 has decided, which looks at neither data nor alarms.
+	// Compared is false if a release has decided that looks at neither data nor alarms.
 	Compared bool `json:"compared,omitempty"`
 	// Findings are for the log of each member.
 	Findings []string `json:"findings,omitempty"`

@@ -114,10 +114,11 @@ func (c comparison) objectToData(m *EtcdState) string {
 		strings.Join(c.dissent(m), "; "), adviceConfirm)
 }
 
-// explainUncompared is for a newest member with release 0.3.0, which makes itself the source.
+// explainUncompared is for a newest member with an old release, which makes itself the source.
 func explainUncompared(m EtcdMember) string {
-	return fmt.Sprintf("%v has begun with release 0.3.0, which checks neither data nor alarms. "+
-		"Stop it until the others serve; or put its etcd files back, and start this release", m)
+	return fmt.Sprintf("%v has begun with an old release, which checks neither data nor "+
+		"alarms. Stop it until the others serve; or put its etcd files back, and start this "+
+		"release", m)
 }
 
 func explainDifference(a, b *EtcdState, what string) string {
@@ -180,7 +181,7 @@ func (c comparison) dissent(source *EtcdState) (list []string) {
 		switch what := difference(source, m); {
 		case m == source:
 		case m.Data == nil:
-			add("%v was not compared: it runs release 0.3.0", m.Self)
+			add("%v was not compared: it runs an old release", m.Self)
 		case m.Data.Unreadable != "":
 			add("%v can't read its data, which is not used: %s", m.Self, m.Data.Unreadable)
 		case what != "":

@@ -68,7 +68,7 @@ func (m *Machine) hasFounder(r *Report, founder placement.Node, byName bool) boo
 // sharesToken reports whether a reported cluster was founded with a token. The IDs may differ all
 // the same, since they also depend on settings that change later.
 func (m *Machine) sharesToken(r *Report, token uint64) bool {
-	return r.Cluster == m.state.Cluster || !r.earlierRelease && r.Founding.Token == token
+	return r.Cluster == m.state.Cluster || r.Founding.Token == token
 }
 
 // findFork describes the evidence that this node is on the later side of a fork, "" for none.

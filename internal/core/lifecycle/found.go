@@ -85,7 +85,8 @@ func (m *Machine) found(wallTime int64) error {
 	case m.lacksBackup() && len(f.missing) == 0 && !f.hasBackup &&
 		m.since(m.opened) >= FoundingPause:
 		return ErrNotRestored
-	case 2*len(f.empty) <= size || !m.areEnough(isEmpty) || m.hidesEtcdData():
+	case 2*len(f.empty) <= size || !m.areEnough(isEmpty) || m.hidesEtcdData(),
+		m.findOldRelease() != nil:
 		s.Waiting = WaitingFor(f.missing, f.problem)
 	case m.lacksBackup() || len(m.groups()) == 0:
 		s.Waiting = "the other nodes to found the cluster"

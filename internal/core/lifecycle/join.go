@@ -31,10 +31,9 @@ type JoinRequest struct {
 
 // Joined is a member's consent.
 type Joined struct {
-	Cluster kv.ClusterID
-	Node    kv.NodeID
-	Map     *placement.Map
-	// Founding does not exist if the member runs a release before 0.3.0.
+	Cluster  kv.ClusterID
+	Node     kv.NodeID
+	Map      *placement.Map
 	Founding member.Founding
 }
 
@@ -77,6 +76,8 @@ func (m *Machine) join(home *Report) Step {
 		return Step{Join: &JoinRequest{Addresses: m.addressesOf(home), As: entry.ID}}
 	case len(m.cfg.Join) > 0 && home != nil:
 		return Step{Join: &JoinRequest{Addresses: m.addressesOf(home)}}
+	case home == nil && m.findOldRelease() != nil: // it would add a member that it can't talk to
+		m.JoinFailed(m.now, m.findOldRelease(), true)
 	case len(m.cfg.Join) > 0 && !slices.ContainsFunc(m.contacts, hasCluster):
 		return Step{Join: &JoinRequest{Addresses: m.cfg.Join}} // their refusals tell more
 	case home != nil:
@@ -111,7 +112,7 @@ func (m *Machine) joinAtNextStart(home *Report, entry *placement.Node) error {
 	if entry == nil && len(m.cfg.Join) == 0 {
 		err = m.notListed(home)
 	}
-	if home.Map == nil || home.earlierRelease && len(home.Map.Nodes) == 0 {
+	if home.Map == nil {
 		return err
 	}
 	named := *home.Map
@@ -160,14 +161,8 @@ func (m *Machine) JoinFailed(now wire.Instant, err error, refused bool) {
 func (m *Machine) Joined(j Joined) {
 	m.cfg.Logger.Info("joins a cluster", "cluster", j.Cluster.String(), "id", uint64(j.Node),
 		event.Node)
-	if home := m.findHome(); !j.Founding.Exists() && home != nil && home.Cluster == j.Cluster {
-		j.Founding = home.Founding
-	}
 	m.joining.done, m.contacts = &j, nil
 	m.desc.Cluster, m.desc.Node = j.Cluster, j.Node
 	m.state = State{Cluster: j.Cluster, Self: m.cfg.Self, Founding: j.Founding, Map: j.Map}
 	m.state.Self.ID = j.Node
-	if !j.Founding.Exists() {
-		m.state.Founding = j.Founding.With(m.state.directories())
-	}
 }

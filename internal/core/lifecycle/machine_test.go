@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -40,6 +41,8 @@ type process struct {
 	clock   wire.Instant
 	status  Status
 	answers map[string]*Report
+	// failure, unless nil, is the result at the other addresses.
+	failure error
 }
 
 func newProcess(t *testing.T, founders []wire.Node, join ...string) *process {
@@ -73,7 +76,7 @@ func (p *process) run(d time.Duration) error {
 			if r := p.answers[address]; r != nil {
 				p.Answered(p.clock, address, new(*r), nil)
 			} else {
-				p.Answered(p.clock, address, nil, errors.New("no answer"))
+				p.Answered(p.clock, address, nil, cmp.Or(p.failure, errors.New("no answer")))
 			}
 		}
 	}
@@ -89,10 +92,7 @@ func (p *process) must(err error) {
 
 // dialledBy passes the hello of a report's sender to the machine.
 func (p *process) dialledBy(r *Report) *wire.Hello {
-	h := &wire.Hello{Cluster: r.Cluster, Node: r.Node}
-	if !r.earlierRelease {
-		h.Founding = r.Founding.Encode()
-	}
+	h := &wire.Hello{Cluster: r.Cluster, Node: r.Node, Founding: r.Founding.Encode()}
 	p.must(p.Heard(p.clock, h))
 	return h
 }
@@ -110,10 +110,6 @@ func earlier(members []wire.Node) *Report {
 	return r
 }
 
-func ofEarlierRelease(r *Report) {
-	r.earlierRelease, r.Founding.Time, r.Founding.Token = true, 0, 0
-}
-
 func TestWhoIsEvidenceOfAFork(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*Report)
@@ -121,7 +117,7 @@ func TestWhoIsEvidenceOfAFork(t *testing.T) {
 	}{
 		"earlier":         {func(*Report) {}, true},
 		"another ID":      {func(r *Report) { r.Cluster++ }, true},
-		"earlier release": {ofEarlierRelease, true},
+		"inferred":        {func(r *Report) { r.Founding.Time = 0 }, true},
 		"later":           {func(r *Report) { r.Founding.Time = foundedAt + 1 }, false},
 		"another token":   {func(r *Report) { r.Cluster, r.Founding.Token = 1, 1 }, false},
 		"n1 is elsewhere": {func(r *Report) { r.Nodes[0].Peer = "x" }, false},
@@ -157,15 +153,22 @@ func TestCallerKeepsNodeFromFounding(t *testing.T) {
 	}
 }
 
-// The first release answers no question. Greetings decide the role then.
-func TestEmptyNodeEntersClusterOfFirstRelease(t *testing.T) {
-	p, other := newProcess(t, nodes("a", "b")), earlier(nodes("a", "b"))
-	ofEarlierRelease(other)
+// Two of three founders have lost their directories. The third has the only data, and is refused.
+func TestOldReleaseKeepsNodeFromFounding(t *testing.T) {
+	p := newProcess(t, nodes("a", "b", "c"))
+	p.answers["b"] = &Report{Cluster: clusterID, Node: nodes("a", "b")[1]}
+	p.cfg.ByQuorum, p.failure = true, ErrOldRelease
 	p.must(p.run(time.Minute))
-	hello := p.dialledBy(other)
-	p.must(p.run(time.Second))
-	if err := p.state.Admit(hello); err != nil || p.state.Role != wire.RoleUndecided {
-		t.Errorf("%v in %+v", err, p.state)
+	if p.state.Founding.Exists() || !strings.Contains(p.state.Waiting, ErrOldRelease.Error()) {
+		t.Errorf("beside a member that may have data: %+v", p.state)
+	}
+}
+
+func TestNodeJoinsNoOldRelease(t *testing.T) {
+	p := newProcess(t, nodes("a"), "b")
+	p.cfg.MayFound, p.cfg.OnlyJoins, p.failure = false, true, ErrOldRelease
+	if err := p.run(time.Minute); !strings.Contains(fmt.Sprint(err), ErrOldRelease.Error()) {
+		t.Error(err)
 	}
 }
 

@@ -25,15 +25,13 @@ type Report struct {
 	Nodes []placement.Node
 	// Directories has the node's directory and those that it has met.
 	Directories map[kv.NodeID]kv.Incarnation
-	// HasLeader is Status.HasLeader, false before 0.3.0.
+	// HasLeader is Status.HasLeader.
 	HasLeader bool
-	// earlierRelease is true if the node runs a release without foundings.
-	earlierRelease bool
 	// address is where the node was asked.
 	address string
 }
 
-// reportBody follows a node's hello in its answer. Releases before 0.3.0 send no Nodes.
+// reportBody follows a node's hello in its answer.
 type reportBody struct {
 	Map         json.RawMessage              `json:"map"`
 	Directories map[kv.NodeID]kv.Incarnation `json:"directories"`
@@ -70,15 +68,9 @@ func DecodeReport(h *wire.Hello, encoded []byte) (*Report, error) {
 	r.Directories, r.HasLeader = body.Directories, body.HasLeader
 	if body.Nodes != nil {
 		r.Nodes = body.Nodes
-	} else if !founding.Exists() {
-		r.earlierRelease = true
-		r.Founding = member.Founding{Restored: h.Origin != ""}.With(r.Directories)
 	}
 	return r, nil
 }
-
-// mayServe reports whether the reported cluster has a leader, or does not tell.
-func (r *Report) mayServe() bool { return r.HasLeader || r.earlierRelease }
 
 // version returns the version of the report's map, 0 if that is unknown.
 func (r *Report) version() uint64 {

@@ -104,7 +104,7 @@ func (m *Machine) enterAsListed(home *Report) Step {
 	if !replaces {
 		return Step{Stop: m.enter(home.Founding, false)}
 	}
-	if m.isRestored() && !home.mayServe() { // nobody could send it what it would discard
+	if m.isRestored() && !home.HasLeader { // nobody could send it what it would discard
 		s.Waiting = fmt.Sprintf("a leader of the cluster of %v, which was restored from the same "+
 			"backup before. To begin with the backup again, stop and restore all its nodes", home)
 		return Step{}

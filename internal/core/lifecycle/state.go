@@ -97,8 +97,8 @@ func (s *State) sharesFounding(cluster kv.ClusterID, other member.Founding) bool
 	return own.Matches(other)
 }
 
-// isPeer reports whether a report is from the node's cluster. Two nodes before 0.3.0 may
-// have met no directory in common. Then it is enough that they list each other.
+// isPeer reports whether a report is from the node's cluster. Two nodes with inferred foundings
+// may have met no directory in common. Then it is enough that they list each other.
 func (s *State) isPeer(r *Report) bool {
 	return s.sharesFounding(r.Cluster, r.Founding) ||
 		r.Cluster == s.Cluster && s.Founding.Exists() && s.Founding.IsInferred() &&
@@ -137,8 +137,7 @@ func (s *State) accepts(h *wire.Hello, founding member.Founding) bool {
 		return false
 	case s.Met[h.Node.ID] == h.Node.Incarnation, s.sharesFounding(h.Cluster, founding):
 		return true
-	case !founding.Exists(): // it runs a release before 0.3.0
-		return s.Founding.IsInferred() || lists(s.Nodes(), h.Node)
 	}
-	return s.Founding.IsInferred() && founding.IsInferred() && lists(s.Nodes(), h.Node)
+	return s.Founding.IsInferred() && founding.Exists() && founding.IsInferred() &&
+		lists(s.Nodes(), h.Node)
 }

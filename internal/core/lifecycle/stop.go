@@ -92,7 +92,7 @@ func (m *Machine) checkJoinSetting() error {
 			r.Founding.Time > s.Founding.Time
 		isAttempt := m.since(m.began) < startTime && !s.Founding.Restored
 		if slices.Contains(m.cfg.Join, r.address) && r.Cluster != s.Cluster &&
-			(!beganEmpty || isAttempt) && (r.mayServe() || !m.replacesCluster()) {
+			(!beganEmpty || isAttempt) && (r.HasLeader || !m.replacesCluster()) {
 			return kv.Invalid("join: %s holds a cluster of its own, %v, but %s belongs to cluster "+
 				"%v. To join that one, give a new data directory. To go on alone, leave out --join",
 				m.cfg.Dir, s.Cluster, r.address, r.Cluster)

@@ -7,14 +7,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// JoinAsLearner is Join for a node that votes only after Promote. A node of an earlier version
-// would confirm a promotion without making it. So while one runs, this is just Join.
+// JoinAsLearner is Join for a node that votes only after Promote.
 func (m *Map) JoinAsLearner(name, peer string, r *Reports) (Map, error) {
-	for _, st := range r.answered {
-		if st.MapVersion == 0 {
-			return m.Join(name, peer, r)
-		}
-	}
 	return m.add(Node{Name: name, Peer: peer, State: NodeLearner}, r)
 }
 

@@ -74,17 +74,6 @@ func TestPromoteAfterRecoveryOnLearner(t *testing.T) {
 	}
 }
 
-func TestNoLearnerBesideAnEarlierVersion(t *testing.T) {
-	for version, want := range []NodeState{NodeMember, NodeLearner} {
-		s := newScene(3)
-		s.answers[1].Status.MapVersion = uint64(version)
-		next, err := s.m.JoinAsLearner("n6", "n6", s.reports())
-		if err != nil || next.Node(6).State != want {
-			t.Errorf("%v, %v, want the state %q", next.Nodes, err, want)
-		}
-	}
-}
-
 // The nodes are upgraded one by one, except n5, which is down.
 func TestEverywhereAfterAnUpgrade(t *testing.T) {
 	s := newScene(3)

@@ -19,34 +19,22 @@ type Levels struct {
 	Founding wire.Level
 }
 
-// Support returns what a cluster with this map may use. It visits all shards.
-func (l *Levels) Support(m *Map) feature.Support {
-	s, least := feature.All(l.Told[l.Self]), wire.Level(0)
-	if len(m.Nodes) > 0 {
-		least = feature.MapChanges.Level() // otherwise no node could have joined or left
-	}
-	for node := range m.Copies() {
-		s.Add(feature.Replicas, max(l.of(m, node), least))
-	}
-	// A founder that joins again gets the first map with the nodes listed.
-	changed := len(m.Nodes) > 0 && m.Version() > 1
+// Lowest returns the level of a cluster with this map: the lowest of all its members.
+func (l *Levels) Lowest(m *Map) wire.Level {
+	lowest := l.Told[l.Self]
 	for _, node := range l.Members(m) {
-		scope := feature.Members
-		if _, told := l.Told[node]; told || !changed {
-			scope = feature.Running
-		}
-		s.Add(scope, l.of(m, node))
+		lowest = min(lowest, l.of(m, node))
 	}
-	return s
+	return lowest
 }
 
 // of returns a node's level: what it has told, or else what the map has recorded, or else that of
-// the founding.
+// the founding. A node below the previous release is refused, so it can't return with less.
 func (l *Levels) of(m *Map, node kv.NodeID) wire.Level {
 	if level, told := l.Told[node]; told {
 		return level
 	}
-	return cmp.Or(m.System.Level, l.Founding)
+	return max(cmp.Or(m.System.Level, l.Founding), feature.Previous)
 }
 
 // Members returns the nodes of a cluster with this map.
@@ -60,41 +48,4 @@ func (l *Levels) Members(m *Map) (ids []kv.NodeID) {
 		}
 	}
 	return ids
-}
-
-// NewFeatures returns the features that m begins to use, if it replaces the map before.
-func (m *Map) NewFeatures(before *Map) (list []feature.Feature) {
-	// Later changes are as safe as the first one, even if a node is lost or was never started.
-	if len(before.Nodes) == 0 {
-		list = append(list, feature.MapChanges)
-	}
-	if m.PlansMore(before) {
-		list = append(list, feature.Splits)
-	}
-	if m.PlansMerge() && !before.PlansMerge() {
-		list = append(list, feature.Merges)
-	}
-	if m.Format() > before.Format() {
-		list = append(list, feature.WithFormat(m.Format()))
-	}
-	return list
-}
-
-// Format returns the least format that the data directories of the cluster have, because of the
-// features that it has used. Releases that lack the format are refused.
-func (m *Map) Format() int {
-	if m.System.LastTenant != 0 {
-		return max(m.System.Format, feature.Tenants.Format())
-	}
-	return m.System.Format
-}
-
-// Use returns the map that must be stored before the first use of a feature with a format.
-func (m *Map) Use(f feature.Feature) Map {
-	if m.Format() >= f.Format() {
-		return *m
-	}
-	next := m.next()
-	next.System.Format = f.Format()
-	return next
 }

@@ -43,9 +43,9 @@ type Shard struct {
 	Replicas int `json:",omitempty"`
 	// Level is set for the system shard, by its leader: the lowest feature level of all members
 	// when this map was made. It holds for a node until that tells its own. It is 0 in the first
-	// map, since any node may still go back to 0.1.0, and in maps proposed before 0.2.0.
+	// map, and stays so until a leader of this release changes the map.
 	Level wire.Level `json:"Kinds,omitempty"`
-	// Format is set for the system shard, by Use. Read it with Map.Format.
+	// Format is set for the system shard: the least format of all data directories, or 0.
 	Format int `json:",omitempty"`
 	// LastTenant is set for the system shard: the highest ID that a tenant has had.
 	LastTenant kv.ShardID `json:",omitempty"`
@@ -317,12 +317,4 @@ func DecodeMap(data []byte) (Map, error) {
 		return m, fmt.Errorf("%w: shard map: %v", kv.ErrCorrupt, err)
 	}
 	return m, m.Validate()
-}
-
-// Proposal encodes m for a request to replace the map. Its Level is never 0, which lets the leader
-// set it. Builds before 0.2.0 propose none, and take any difference in the answer for a failure.
-func (m *Map) Proposal() []byte {
-	next := *m
-	next.System.Level = max(1, next.System.Level)
-	return next.Encode()
 }

@@ -134,8 +134,7 @@ func (r *Reports) takesLeaders(node kv.NodeID) bool {
 	return r.isFit(node) && !r.avoidsLeading(node)
 }
 
-// isFit reports whether a node has answered, and may be given more work. Earlier releases have no
-// findings, but tell of a slow disk.
+// isFit reports whether a node has answered, and may be given more work.
 func (r *Reports) isFit(node kv.NodeID) bool {
 	st := r.answered[node]
 	return st != nil && !st.Storage.Slow && r.found.MayLead(node)

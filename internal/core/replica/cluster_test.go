@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -35,7 +34,6 @@ type cluster struct {
 	messages []message
 	streams  []stream
 	// support says which features the replicas may use.
-	support feature.Support
 	// cut has the cut links, held the types of messages that stay in transit.
 	cut  map[[2]kv.NodeID]bool
 	held map[raftpb.MessageType]bool
@@ -158,7 +156,6 @@ func (s *testNode) open(restarted bool) {
 	}
 	s.replica, err = Open(cfg, s.c.now)
 	s.c.must(err)
-	s.replica.SetSupport(s.c.support)
 }
 
 // crash ends the process, and drops unsynced data.

@@ -63,7 +63,7 @@ const (
 	kindDecideBatch  = 18
 	kindResolveBatch = 19
 	kindFollow       = 20
-	kindTenantMap    = 21
+	kindTenantMap    = 21 // the same as kindMap, in logs of earlier releases
 	kindFence        = 22
 
 	kindPrepareValues = 23

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
@@ -115,7 +114,7 @@ func DefaultBounds() Bounds {
 	return Bounds{
 		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
-		EffectBytesMax: kv.ValueBytesMax + shortEffectBytesMax,
+		EffectBytesMax: kv.ValueBytesMax + 8<<20, // the longest value, and the rest of its request
 		ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: cost.Slice, Slice: SliceBounds{BytesMax: cost.SliceBytes, KeysMax: cost.Slice},
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
@@ -127,18 +126,11 @@ func DefaultBounds() Bounds {
 	}
 }
 
-// shortEffectBytesMax is what messages can carry without feature.LongValues.
-const shortEffectBytesMax = 8 << 20
-
 // CheckEffect returns kv.ErrTooLarge unless an effect of so many bytes may go into the log.
-func (b *Bounds) CheckEffect(bytes int, support feature.Support) error {
-	const text = "%w: its changes take %d bytes of log, the limit is %d"
-	switch {
-	case bytes > b.EffectBytesMax:
-		return fmt.Errorf(text+"; make them in parts", kv.ErrTooLarge, bytes, b.EffectBytesMax)
-	case bytes > shortEffectBytesMax && !support.Has(feature.LongValues):
-		return fmt.Errorf(text+"; %v",
-			kv.ErrTooLarge, bytes, shortEffectBytesMax, support.Check(feature.LongValues))
+func (b *Bounds) CheckEffect(bytes int) error {
+	if bytes > b.EffectBytesMax {
+		return fmt.Errorf("%w: its changes take %d bytes of log, the limit is %d; "+
+			"make them in parts", kv.ErrTooLarge, bytes, b.EffectBytesMax)
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -130,21 +129,11 @@ func (f *following) evaluate(req wire.Follow) (_ wire.Follow, err error) {
 	switch {
 	case req.Op == wire.FollowReplay:
 		req.Changes, err = f.link(&req)
-	case req.Op == wire.FollowSet && f.mode.Epoch == 0 && !f.support.Has(feature.Following):
-		err = f.support.Check(feature.Following)
-	case req.Mode != wire.ModePrimary && f.mode.Mode == wire.ModePrimary && f.hasTenants() &&
-		!f.support.Has(feature.Catalog):
-		err = feature.Catalog.Missing() // such a node would not fence the tenants
 	case (req.Mode.Replays() || req.Op == wire.FollowStage) && !f.hasOneShard():
 		err = kv.Invalid("only a cluster that never had several shards can follow; start it " +
 			"with empty data directories and one shard")
 	}
 	return req, err
-}
-
-func (f *following) hasTenants() bool {
-	m := f.clusterMap.Current()
-	return m != nil && len(m.Tenants) > 0
 }
 
 func (f *following) hasOneShard() bool {

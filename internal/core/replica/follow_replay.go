@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -41,26 +40,6 @@ func EditChanges(
 	return edited, nil
 }
 
-// FeaturesOf returns the features with a format that a request needs. Malformed changes are left
-// for the leader to refuse.
-func FeaturesOf(req *wire.Follow) (needed []feature.Feature) {
-	if req.Op == wire.FollowStage {
-		return []feature.Feature{feature.StagedCopies}
-	}
-	effects, _ := decodeEffects(req.Changes)
-	for _, e := range effects {
-		for i := range e.writes {
-			if e.writes[i].Undoes {
-				needed = append(needed, feature.KeysChangedTwice)
-			}
-			if len(e.writes[i].Key) > kv.ShortKeyBytes {
-				needed = append(needed, feature.LongKeys)
-			}
-		}
-	}
-	return needed
-}
-
 // link checks the changes of a request against the applied state, and returns them as effects.
 // It returns kv.ErrConflict if the other cluster has another history.
 func (f *following) link(req *wire.Follow) ([]byte, error) {
@@ -78,8 +57,6 @@ func (f *following) link(req *wire.Follow) ([]byte, error) {
 			switch follows, err := replay.Link(&c.writes[i]); {
 			case err != nil:
 				return nil, err
-			case c.writes[i].Undoes && !f.support.Has(feature.KeysChangedTwice):
-				return nil, f.support.Check(feature.KeysChangedTwice)
 			case !follows && f.mode.Mode == wire.ModeFollowing: // a snapshot has been compacted
 				return nil, kv.Because(kv.ErrConflict, "its revision %d does not follow from "+
 					"the earlier ones", int64(c.rev))

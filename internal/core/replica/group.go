@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -62,8 +61,6 @@ type group struct {
 
 	closed   closedTracker
 	applying applyQueue
-	// support says which features the cluster may use.
-	support feature.Support
 	// seq is the last sequence number. It orders all requests of this replica.
 	seq uint64
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -189,16 +188,10 @@ func (i *Idling) mustProbe(now wire.Instant) bool {
 		})
 }
 
-// Takes reports whether a follower gets the heartbeats of an idle leader. One that was
-// silent may have returned with a version that does not know them, so mustProbe is preferred.
-// A crowded leader leaves out only a follower that may have had such a version when it last
-// answered.
+// Takes reports whether a follower gets the heartbeats of an idle leader. One that is silent may
+// have lost its replica, so mustProbe is preferred. A crowded leader has no time for probes.
 func (i *Idling) Takes(now wire.Instant, id kv.ReplicaID) bool {
-	agreed, answered := i.agreed[id]
-	if i.role.crowded {
-		return agreed || !answered || i.support.Has(feature.CrowdedIdling)
-	}
-	return agreed && i.responsive(now, id)
+	return i.role.crowded || i.agreed[id] && i.responsive(now, id)
 }
 
 // Heartbeat returns an idle leader's heartbeat for one of its followers.

@@ -12,7 +12,6 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -206,10 +205,6 @@ func (s *story) cluster() {
 	s.c = startCluster(s.t, int(s.number("nodes", 3)), Config{
 		Bounds: bounds, ReadMode: mode, SelfSequenced: s.d.HasArg("own"),
 	})
-	s.c.support = feature.All(wire.Level(s.number("level", 0)))
-	for _, n := range s.c.nodes {
-		n.replica.SetSupport(s.c.support)
-	}
 }
 
 func (s *story) number(name string, absent uint64) uint64 {

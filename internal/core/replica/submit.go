@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -140,6 +139,3 @@ func (r *Replica) PauseWrites(paused bool, out *Output) {
 	r.queue.writesPaused = paused
 	r.queue.evaluate(out)
 }
-
-// SetSupport sets which features the cluster may use. At first it may use none.
-func (r *Replica) SetSupport(s feature.Support) { r.support = s }

@@ -7,7 +7,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -35,11 +34,6 @@ func (l *LeaseRecords) stepDown(*Output) { l.batch = 0 }
 // Raft took it. Batch returns its number once it is applied. Batches of a term are
 // numbered from 1.
 func (l *LeaseRecords) Propose(batch uint64, changes []LeaseChange) bool {
-	for _, c := range changes {
-		if c.Record != nil && !l.support.Has(feature.InheritedLeases) {
-			c.Record.FirstFuture = 0 // a node without the feature may wait for such a shard
-		}
-	}
 	return l.proposeEntry(appendLeases(nil, batch, changes))
 }
 

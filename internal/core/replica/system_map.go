@@ -79,43 +79,26 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 		c.answer(from, &wire.Response{Code: wire.CodeConflict}, out)
 	case next.PlansMore(c.stored) && c.mode.Mode != wire.ModePrimary:
 		c.fail(from, kv.Invalid("no shard is split while the cluster follows or is fenced"), out)
-	case next.System.LastTenant < c.stored.System.LastTenant:
-		c.fail(from, feature.Tenants.Missing(), out)
-	case next.Format() < c.stored.Format():
-		c.fail(from, feature.WithFormat(c.stored.Format()).Missing(), out)
-	case c.mode.Mode.Replays() && next.System.LastTenant > c.stored.System.LastTenant &&
-		next.System.Catalog == c.stored.System.Catalog: // by a node of 0.3.0
-		c.fail(from, kv.Invalid("no tenant is added while the cluster follows"), out)
 	case c.mode.Mode != wire.ModePrimary && !c.mode.Mode.Replays() && !next.HasTenantsOf(c.stored):
 		c.fail(from, kv.Invalid("no tenant is changed while the cluster is fenced"), out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
-		c.proposeMap(now, from, &next, data, out)
+		c.proposeMap(now, from, &next, out)
 	}
 }
 
-// proposeMap proposes next, which data encodes, if the nodes have the features that it needs.
-func (c *ClusterMap) proposeMap(
-	now wire.Instant, from Origin, next *placement.Map, data []byte, out *Output,
-) {
-	support := c.levels.Support(c.stored) // the worker's map may lack a member
-	for _, f := range next.NewFeatures(c.stored) {
-		if err := support.Check(f); err != nil {
+// proposeMap proposes next, if all members can read it. It records their level in the map.
+func (c *ClusterMap) proposeMap(now wire.Instant, from Origin, next *placement.Map, out *Output) {
+	next.System.Level = c.levels.Lowest(c.stored) // the worker's map may lack a member
+	if next.System.Format > max(c.stored.System.Format, feature.FormatMin) {
+		if err := feature.Histories.Check(next.System.Level); err != nil {
 			c.fail(from, err, out)
 			return
 		}
 	}
-	if level := support[feature.Members]; next.System.Level != 0 && level != next.System.Level {
-		next.System.Level = level
-		data = next.Encode()
-	}
-	kind := byte(kindMap)
-	if next.System.LastTenant != 0 {
-		kind = kindTenantMap
-	}
 	c.propose(now, from, func(seq uint64) []byte {
-		return append(binary.AppendUvarint([]byte{kind}, seq), data...)
+		return append(binary.AppendUvarint([]byte{kindMap}, seq), next.Encode()...)
 	}, out)
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -56,8 +55,6 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 			r.Data = nil
 		}
 		s.reads.confirm(now, from, recordResponse(r), out)
-	case len(s.stored) == 0 && !s.support.Has(feature.Records):
-		s.fail(from, s.support.Check(feature.Records), out)
 	case len(s.waiting) >= recordWaitsMax:
 		s.fail(from, kv.ErrTooManyRequests, out)
 	default:

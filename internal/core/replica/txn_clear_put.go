@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -44,7 +43,8 @@ func (cs *clearings) admits(h *txnLocks, req *kv.TxnRequest) bool {
 		if c.put.Has(key) {
 			continue
 		}
-		if new++; !cs.support.Has(feature.PutsDuringDeletes) || puts.admitted+new > clearPutsMax {
+		new++
+		if puts.admitted+new > clearPutsMax {
 			return false
 		}
 		part, err := mvcc.ReadClearOf(cs.cfg.Engine, h.left(), [][]byte{key})

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -240,9 +239,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current),
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 		Assigned: max(q.revisions.lastAssigned, 1), Progress: &it.progress,
-	}
-	if q.support.Has(feature.LargeDeletes) {
-		view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
+		ClearedMax: q.cfg.Bounds.ClearedKeysMax,
 	}
 	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
 }
@@ -251,7 +248,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Output) {
 	effect := mvcc.EffectBytes(eval.Writes)
 	if err == nil {
-		err = q.cfg.Bounds.CheckEffect(effect, q.support)
+		err = q.cfg.Bounds.CheckEffect(effect)
 	}
 	if dependsOnState(err) {
 		it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil

@@ -41,7 +41,7 @@ func command(edit func(*draft) error) Command {
 			reflect.DeepEqual(d.System.Retired, m.System.Retired) {
 			return *m, err
 		}
-		d.System.Catalog, d.System.Format = d.Version(), max(m.Format(), feature.Catalog.Format())
+		d.System.Catalog, d.System.Format = d.Version(), max(m.System.Format, feature.FormatMin)
 		return d.Map, nil
 	}
 }

@@ -8,14 +8,14 @@ import (
 )
 
 // Listing has tenants as backups and release 0.3.0 store them: beside the users, with detached
-// shards in the map. It counts until the first change of a tenant imports it.
+// shards in the map. The system shard's leader imports it at once, and until then it counts.
 type Listing struct {
 	Tenants []Tenant
-	// Dropped has shards that a node of 0.3.0 is yet to delete.
+	// Dropped has shards that 0.3.0 has left to be deleted.
 	Dropped []kv.ShardID
 }
 
-// Handover is a change of a listed tenant that a node of 0.3.0 has begun.
+// Handover is a change of a listed tenant that 0.3.0 has left unfinished.
 type Handover struct {
 	ID string `json:"id"`
 	// Back and Restore are false if the tenant is new, and has not served yet.
@@ -76,12 +76,4 @@ func (l Listing) Rest(m *placement.Map) (rest Listing) {
 	}
 	rest.Dropped = slices.DeleteFunc(slices.Clone(l.Dropped), m.HasRemoved)
 	return rest
-}
-
-// prefixOf returns the prefix of a shard's tenant, which may be listed.
-func (l Listing) prefixOf(s *placement.Shard) []byte {
-	if i := slices.IndexFunc(l.Tenants, func(t Tenant) bool { return t.Shard == s.ID }); i >= 0 {
-		return l.Tenants[i].Prefix
-	}
-	return s.Tenant.Prefix
 }

@@ -56,25 +56,23 @@ func (a Action) String() string {
 	return "move the tenants into the catalog"
 }
 
-// Step returns the actions that are due. An import bars a downgrade, so it is due only before
-// a certain change: a release imports once it has found its tenant empty.
+// Step returns the actions that are due. A listing is imported before all others, which know only
+// the catalog.
 func Step(m *placement.Map, d *Demand) (due []Action) {
+	if d.NeedsImport(m) {
+		return []Action{{Kind: Import}}
+	}
 	for i := range m.Tenants {
 		switch s := &m.Tenants[i]; {
 		case s.Tenant.Lost: // the default tenant's copy may be the last
 		case s.Tenant.State == placement.Clearing:
 			due = append(due, Action{Clear, s.ID, string(s.Tenant.Prefix)})
 		case s.Tenant.Job == 0 && slices.Contains(d.Unused, s.ID):
-			due = append(due, Action{Release, s.ID, string(d.prefixOf(s))})
+			due = append(due, Action{Release, s.ID, string(s.Tenant.Prefix)})
 		}
 	}
 	for _, prefix := range d.Wanted {
 		due = append(due, Action{Kind: Claim, Prefix: prefix})
-	}
-	isClaimed := func(t Tenant) bool { return t.Claimed != 0 }
-	if d.NeedsImport(m) && (len(d.Wanted) > 0 || d.isUnfinished() ||
-		slices.ContainsFunc(d.Tenants, isClaimed)) {
-		return []Action{{Kind: Import}}
 	}
 	return due
 }

@@ -32,7 +32,7 @@ const (
 	HeartbeatTicks = 2
 	// ElectionTicks is the least number of ticks in an election timeout.
 	ElectionTicks = 12
-	// LeaseMax is the leader lease by default, and that of all releases up to 0.3.0.
+	// LeaseMax is the leader lease by default.
 	LeaseMax = ElectionDefault * 5 / 6
 	// RequestTimeoutDefault is the time limit of a request with the default election timeout.
 	RequestTimeoutDefault = 5 * time.Second

@@ -27,7 +27,7 @@ type MultiRead struct {
 	At    kv.Revision
 	Reads []kv.RangeRequest
 	// Compares pair up with the last len(Compares) reads. Such a read needs only one key:
-	// one that fails the compare, or else any. Earlier releases return all keys.
+	// one that fails the compare, or else any.
 	Compares []kv.Compare
 }
 
@@ -289,7 +289,7 @@ type Lease struct {
 	// that was split more often refuses LeaseClose, LeaseForget and LeaseKeys: the
 	// sender must ask the new shards too.
 	Splits uint64
-	// From is the lowest key that LeaseKeys asks for. Earlier versions ignore it.
+	// From is the lowest key that LeaseKeys asks for.
 	From []byte
 	// Next makes LeaseKeys return the shard's first lease >= ID instead of keys. If there
 	// is none, the response has no GrantID. A revision in the response reveals an earlier
@@ -299,7 +299,7 @@ type Lease struct {
 	Epoch uint64
 	// Early saves a round trip. LeaseKeepAlive and LeaseTimeToLive then have the revision that the
 	// leader knows, which may not be the last. LeaseActivate is answered once it is proposed, which
-	// is enough for a transaction in that shard alone. Earlier versions ignore it.
+	// is enough for a transaction in that shard alone.
 	Early bool
 }
 

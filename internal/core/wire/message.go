@@ -200,7 +200,7 @@ type Response struct {
 	// Spent is the time that the request has taken at the sender, since the last notice.
 	Spent Stages
 	// NoticeOf makes this a notice about the unanswered request with that ID. It has only Spent.
-	// ID then names the worker and no request, so that releases before 0.3.0 ignore it.
+	// ID then names the worker and no request.
 	NoticeOf uint64
 	// Leader is set with CodeNotLeader: the leader, as far as the sender knows.
 	Leader     kv.NodeID
@@ -274,7 +274,7 @@ type Greeting struct {
 	// had on record before, 0 if none.
 	Reply bool
 	Known kv.Incarnation
-	// Level is the sender's feature level; 0 from 0.1.0.
+	// Level is the sender's feature level.
 	Level Level
 	// FoundersLevel is the level with which the cluster began, 0 if the sender does not know it.
 	FoundersLevel Level

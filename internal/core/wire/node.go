@@ -84,9 +84,9 @@ type Hello struct {
 	// Unnamed, in a ForJoin hello, means that the user has not chosen the sender's name.
 	Unnamed bool
 	// HeartbeatsApart, in a reply, means that the sender accepts ForHeartbeats connections.
+	// It and Expands are always true, and only the previous release reads them.
 	HeartbeatsApart bool
-	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet, or
-	// runs a release before 0.3.0.
+	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet.
 	Founding string
 	// Expands, in a reply, means that the sender accepts compressed data. Zone is then its zone.
 	Expands bool

@@ -2,8 +2,7 @@ package wire
 
 // StatusRequest asks a node, not a shard, about itself.
 type StatusRequest struct {
-	// Topic is what to tell, and Query its parameters. The empty topic is the node's status, with
-	// which 0.2.0 answers any topic.
+	// Topic is what to tell, and Query its parameters. The empty topic is the node's status.
 	Topic string
 	Query []byte
 }

@@ -123,7 +123,7 @@ func (s *scene) beginSplit(entries int) *replica.Replica {
 	s.wait(50 * time.Millisecond) // the pressure changes at a tick
 	split, err := s.worker.rpc.Map().PlanSplit([]byte("m"))
 	s.must(err)
-	s.submit(Request{Map: &wire.MapRequest{Next: split.Proposal()}})
+	s.submit(Request{Map: &wire.MapRequest{Next: split.Encode()}})
 	r := s.worker.Replica(1)
 	for !r.HasHistoryToCopy() {
 		s.wait(50 * time.Millisecond)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/timing"
@@ -69,18 +68,12 @@ func (cs *calls) startBatches(now wire.Instant) (started bool) {
 func (cs *calls) startBatch(now wire.Instant, q *batchQueue) {
 	own := &call{req: Request{Txn: &kv.TxnRequest{}}}
 	b := &batch{queue: q, began: now}
-	// Releases without tenants can't decide in the system shard, so members must share another.
-	anyShards := cs.replicas.support.Has(feature.SystemPrimary)
-	hasPrimary := func(c *call) bool {
-		return anyShards || len(b.members) == 0 ||
-			slices.Contains(cs.shardsOf(c), cs.shardsOf(b.members[0])[0])
-	}
 	q.waiting = slices.DeleteFunc(q.waiting, func(c *call) bool {
 		if c.done || cs.awaitSilent(now, c) {
 			return true
 		}
 		cost := &c.coordinator.cost
-		if len(b.members) == mvcc.BatchMax || b.sum.FillsBatch() || !hasPrimary(c) ||
+		if len(b.members) == mvcc.BatchMax || b.sum.FillsBatch() ||
 			cost.Walks > 0 && b.sum.Walks >= max(q.walksMax, 1) {
 			return false
 		}

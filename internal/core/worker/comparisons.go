@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/compare"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -107,12 +106,10 @@ func (cs *Comparisons) tick(now wire.Instant) {
 // State returns the state as of a second ago at most. It must not be changed.
 func (cs *Comparisons) State() ComparisonState { return cs.state }
 
-func (cs *Comparisons) isSupported() bool { return cs.replicas.support.Has(feature.Comparisons) }
-
 func (cs *Comparisons) survey(now wire.Instant) {
 	rs := cs.replicas
 	// Time in which the process did not run counts against no replica.
-	if now-cs.surveyedAt > wire.Instant(overdueAfter/2) || !cs.isSupported() {
+	if now-cs.surveyedAt > wire.Instant(overdueAfter/2) {
 		clear(cs.excusedAt)
 	}
 	for r := range cs.excusedAt {
@@ -149,7 +146,7 @@ func (cs *Comparisons) survey(now wire.Instant) {
 		case now-max(c.ComparedAt(), cs.excusedAt[r]) > wire.Instant(limit):
 			cs.state.Overdue = append(cs.state.Overdue, shard)
 		}
-		if cs.isSupported() && rs.rpc.Shard(shard) != nil {
+		if rs.rpc.Shard(shard) != nil {
 			c.Remind(now, rs.out)
 		}
 	}
@@ -182,7 +179,7 @@ func (cs *Comparisons) advance(now wire.Instant, t *turns) {
 		}
 		cs.wakeIfNeeded(now, r)
 	}
-	if t.current = nil; now < t.until || !cs.isSupported() {
+	if t.current = nil; now < t.until {
 		return
 	}
 	if t.current = cs.next(now, t); t.current != nil {

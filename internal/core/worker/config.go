@@ -46,9 +46,6 @@ type Config struct {
 	// Commit commits a batch of applied entries to the engine; nil is Batch.Commit.
 	Commit func(engine.Batch) error
 	Log    *raftlog.Log
-	// BeforeTenants, unless nil, is called with each map that has had tenants, before the worker
-	// stores any of them. It stores none if that returns false.
-	BeforeTenants func() bool
 	// UsersUnknownAt, unless nil, returns the last time at which the node could not check callers
 	// for want of the system shard, 0 for never. Tenants' leases outlast that.
 	UsersUnknownAt func(now wire.Instant) wire.Instant
@@ -132,10 +129,10 @@ type Request struct {
 	// to delete are counted. See Cancel.
 	CountDeadline wire.Instant
 	// Clears repeats a Txn that was too large, without listing the keys that it deletes. It needs
-	// txn.CanClear and feature.LargeTxnDeletes. A tenant's quota is not checked again.
+	// txn.CanClear. A tenant's quota is not checked again.
 	Clears bool
 	// DirectBytes, unless 0, is the length from which on the values of a Txn over several shards go
-	// directly to their shards. It needs feature.PreparedValues.
+	// directly to their shards.
 	DirectBytes int
 	// LongValues means that the answer to a range is probably long, even for a single key.
 	LongValues bool

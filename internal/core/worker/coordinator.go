@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -100,7 +99,7 @@ func (t *txnCoordinator) plan() *txn.Try {
 		return txn.NewClear(id, req, shards, here)
 	}
 	try := txn.New(id, req, shards, here)
-	if req.DeletesRange() && t.calls.replicas.support.Has(feature.LargeDeletes) {
+	if req.DeletesRange() {
 		try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
 	}
 	if t.call.req.DirectBytes > 0 {
@@ -220,7 +219,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.floor())
 	}
 	if all && err == nil {
-		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.support)
+		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes())
 	}
 	var inactive *mvcc.InactiveLease
 	switch {

@@ -4,9 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
-	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -15,14 +13,12 @@ import (
 // is unknown. Call it before the first pass.
 func (rs *Replicas) SetFounders(nodes []kv.NodeID, level wire.Level) {
 	rs.levels.Founders, rs.levels.Founding = nodes, level
-	rs.levelsChanged()
 }
 
-// SetLevel lowers the node's own feature level, so that it stands for an earlier release in a
+// SetLevel lowers the node's own feature level, so that it stands for the previous release in a
 // simulation.
 func (rs *Replicas) SetLevel(level wire.Level) {
 	rs.levels.Told[rs.cfg.Node] = level
-	rs.levelsChanged()
 }
 
 // SetMember passes on all that greetings have told the node. Call it after each greeting: a node
@@ -31,20 +27,8 @@ func (rs *Replicas) SetMember(id member.Identity, peers map[kv.NodeID]member.Pee
 	for _, node := range slices.Sorted(maps.Keys(peers)) {
 		rs.SetPeer(node, peers[node].ReplicaIncarnation(), peers[node].Level)
 	}
-	if level := id.FoundingLevel(); id.Role == wire.RoleReplacement && level != rs.levels.Founding {
-		rs.levels.Founding = level
-		rs.levelsChanged()
-	}
-}
-
-// Support returns which features the cluster may use.
-func (rs *Replicas) Support() feature.Support { return rs.support }
-
-// levelsChanged passes on what the cluster may use, after a change of the levels or of the map.
-func (rs *Replicas) levelsChanged() {
-	if s := rs.levels.Support(rs.rpc.Map()); s != rs.support {
-		rs.support = s
-		rs.tellAll(func(r *replica.Replica) { r.SetSupport(s) })
+	if id.Role == wire.RoleReplacement {
+		rs.levels.Founding = id.FoundingLevel()
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -72,29 +71,6 @@ func TestLeaseWithManyKeysIsListed(t *testing.T) {
 	s.submit(attach(7, "b001", "b002", "b003", "b004", "b005"))
 	if s.submit(req); !strings.Contains(s.events[len(s.events)-1], "more than 40 bytes of keys") {
 		t.Errorf("beyond the bound: %q", s.events)
-	}
-}
-
-// A node of an earlier version answers with the first keys again and again.
-func TestLeaseWithManyKeysOnAnEarlierVersion(t *testing.T) {
-	s := newScene(t, 2, apart)
-	defer s.close()
-	req := ofLease(wire.Lease{Op: wire.LeaseTimeToLive, ID: 7})
-	req.LeaseKeys = true
-	s.submit(req)
-	elsewhere := slices.IndexFunc(s.worker.rpc.Map().Shards, func(shard placement.Shard) bool {
-		return shard.Nodes[0] == 1
-	})
-	s.answer(len(s.asked), wire.Response{Lease: &wire.LeaseResponse{
-		Shards: []kv.ShardID{s.worker.rpc.Map().Shards[elsewhere].ID},
-	}})
-	for range 2 {
-		s.answer(len(s.asked), wire.Response{Lease: &wire.LeaseResponse{
-			Lease: kv.Lease{Keys: [][]byte{[]byte("a")}}, More: true,
-		}})
-	}
-	if !strings.Contains(s.events[len(s.events)-1], "an earlier version") {
-		t.Errorf("%q", s.events)
 	}
 }
 

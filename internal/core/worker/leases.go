@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -43,11 +42,6 @@ const leaseAnswersMax = 8
 // any. After the last answer it finishes the call.
 func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.LeaseResponse) {
 	c, ask, keys := sc.call, *sc.Request.Lease, resp.Lease.Keys
-	if len(keys) > 0 && bytes.Compare(keys[0], ask.From) < 0 {
-		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge, "lease %d has too many keys: %v",
-			int64(ask.ID), feature.LeasePages.Missing())})
-		return
-	}
 	for _, key := range keys {
 		c.leaseBytes += len(key)
 	}

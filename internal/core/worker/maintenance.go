@@ -1,10 +1,8 @@
 package worker
 
 import (
-	"bytes"
 	"fmt"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -23,16 +21,15 @@ func FollowShard(m *placement.Map, req *wire.Follow) kv.ShardID {
 	return m.Oracle()
 }
 
-// bumpDone answers a call with the current revision. A leader before 0.3.0 ignores the bump.
+// bumpDone answers a call with the current revision.
 func (cs *calls) bumpDone(c *call, resp *wire.Response) {
 	current := resp.Txn
 	if resp.Oracle != nil {
 		current = &kv.TxnResponse{Revision: resp.Oracle.Base - 1, Succeeded: true}
 	}
 	if current == nil || current.Revision < c.req.BumpTo {
-		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout, "the revision was not bumped; try "+
-			"again, and upgrade nodes that run Miruvor before %s",
-			feature.RevisionBumps.Release())})
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout,
+			"the revision was not bumped; try again")})
 		return
 	}
 	cs.finish(c, Reply{Txn: current})
@@ -50,8 +47,7 @@ func (cs *calls) alarmDone(now wire.Instant, c *call, resp *wire.Alarms) {
 	cs.finish(c, Reply{Alarms: resp})
 }
 
-// mapReplaced answers a call with the cluster's map, which may be new. A leader of 0.1.0
-// answers with its old map.
+// mapReplaced answers a call with the cluster's map, which may be new.
 func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) {
 	if resp == nil {
 		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without a map", kv.ErrUncertain)})
@@ -62,21 +58,10 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 		return
 	}
 	m, err := placement.DecodeMap(resp.Data)
-	if err == nil && c.req.Map.Once() && !bytes.Equal(resp.Data, c.req.Map.Next) &&
-		!isAsProposed(&m, c.req.Map.Next) {
-		err = feature.MapChanges.Missing()
-	}
 	if err != nil {
 		cs.finish(c, Reply{Err: err})
 		return
 	}
 	cs.rpc.UpdateMap(now, &m)
 	cs.finish(c, Reply{Map: &m})
-}
-
-// isAsProposed reports whether m is the proposed map, but for the level, which the leader sets.
-func isAsProposed(m *placement.Map, data []byte) bool {
-	proposed, err := placement.DecodeMap(data)
-	proposed.System.Level = m.System.Level
-	return err == nil && bytes.Equal(proposed.Encode(), m.Encode())
 }

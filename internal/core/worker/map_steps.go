@@ -56,7 +56,7 @@ func (s *mapSteps) report(now wire.Instant) bool {
 		}
 		s.reporting, reported = true, true
 		s.calls.submitOwn(now, kv.SystemShard, Request{
-			Map:      &wire.MapRequest{Next: next.Proposal()},
+			Map:      &wire.MapRequest{Next: next.Encode()},
 			Deadline: now + s.calls.cfg.Timing.Of(reportTimeout),
 		}, func(now wire.Instant, r Reply) {
 			s.reporting = false

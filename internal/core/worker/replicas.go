@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -39,9 +38,8 @@ type Replicas struct {
 	moves   moves
 
 	incarnations map[kv.NodeID]kv.Incarnation
-	// support follows from levels and the map.
-	levels  placement.Levels
-	support feature.Support
+	// levels has the feature levels of the members, which the system shard records in the map.
+	levels placement.Levels
 	// unfit has the nodes that should not lead.
 	unfit []kv.NodeID
 	space replica.Space
@@ -63,7 +61,6 @@ func (rs *Replicas) add(r *replica.Replica) {
 	for node, inc := range rs.incarnations {
 		r.Members().SetPeer(node, inc)
 	}
-	r.SetSupport(rs.support)
 	r.Members().SetUnfit(rs.unfit)
 	r.Members().SetSpace(&rs.space)
 	r.ClusterMap().SetLevels(&rs.levels)
@@ -206,17 +203,13 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, level wire.Level
 			r.Idling().Reconsider()
 		})
 	}
-	if old, ok := rs.levels.Told[node]; !ok || old != level {
-		rs.levels.Told[node] = level
-		rs.levelsChanged()
-	}
+	rs.levels.Told[node] = level
 }
 
 // mapChanged tells all replicas about a newer shard map.
 func (rs *Replicas) mapChanged() {
 	rs.copies = rs.rpc.Map().Copies()
 	rs.limitRecent()
-	rs.levelsChanged()
 	rs.tellAll(rs.place)
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/txn"
@@ -25,7 +24,13 @@ type sequencer struct {
 	serving, bytes int
 	// shared counts the transactions that were in a batch with others.
 	shared int64
+	// off is set by AvoidBatches.
+	off bool
 }
+
+// AvoidBatches makes the worker coordinate each transaction itself, so that a simulation can kill a
+// coordinator that leads no shard.
+func (w *Worker) AvoidBatches() { w.calls.sequencer.off = true }
 
 const (
 	// forwardFor is how long a worker forwards transactions after two have met.
@@ -35,18 +40,10 @@ const (
 	returnsMax = 4
 )
 
-// mayBatch reports whether all nodes can apply batches. A cluster that 0.1.0 has founded may
-// also go back to that release, until its map changes.
-func (cs *calls) mayBatch() bool {
-	m, rs := cs.shards(), cs.replicas
-	return (m.Version() > 1 || feature.Batches.In(rs.levels.Founding)) &&
-		m.Oracle() == kv.SystemShard && rs.support.Has(feature.Batches)
-}
-
 // start runs a transaction, for the first time or again: here, at the sequencer, or in a batch.
 func (t *txnCoordinator) start(now wire.Instant) {
 	c, cs := t.call, t.calls
-	if t.cost.Class == txn.Unbatched || !cs.mayBatch() {
+	if t.cost.Class == txn.Unbatched || cs.sequencer.off || cs.shards().Oracle() != kv.SystemShard {
 		t.startTry(now)
 		return
 	}
@@ -99,16 +96,13 @@ func (t *txnCoordinator) timeLeft(now wire.Instant) time.Duration {
 
 // sequencerAnswered takes the answer to a forwarded transaction.
 func (t *txnCoordinator) sequencerAnswered(now wire.Instant, resp *wire.Response) {
-	switch resp.Code {
-	case wire.CodeInvalid:
-		t.call.sequenced = true // 0.1.0 has no sequencer, so this worker is its own
-	case wire.CodeAborted:
-		if t.tries++; t.tries >= returnsMax {
-			t.cost, t.inLine = txn.Cost{}, true
-		}
-	default:
+	if resp.Code != wire.CodeAborted {
 		t.calls.finish(t.call, Reply{Txn: resp.Txn, Err: resp.Err()})
 		return
+	}
+	t.tries++
+	if t.tries >= returnsMax {
+		t.cost, t.inLine = txn.Cost{}, true
 	}
 	t.tryAgain(now)
 }

@@ -118,6 +118,9 @@ func (s *story) request(words []string) Request {
 			req.Txn.Success = append(req.Txn.Success, kv.Op{Put: put})
 		}
 		return req
+	case "unbatched":
+		s.scene.worker.AvoidBatches()
+		return s.request(words[1:])
 	}
 	if req, ok := s.leaseRequest(words); ok {
 		return req

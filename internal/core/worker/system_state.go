@@ -54,7 +54,7 @@ const (
 	// systemPollPause is the time between two requests to the leader.
 	systemPollPause = wire.Instant(500 * time.Millisecond)
 	// mapPause is the time between two requests for a newer map. They are needed if an
-	// announcement is lost, or the leader has an earlier version of Miruvor and makes none.
+	// announcement is lost.
 	mapPause = wire.Instant(3 * time.Second)
 	// systemLeaderTimeout is how long a leader that does not answer still counts as the
 	// leader.

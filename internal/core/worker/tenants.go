@@ -42,9 +42,6 @@ func (ts *tenants) callsOf(tenant kv.ShardID) *calls {
 func (ts *tenants) mapChanged() {
 	m := ts.replicas.rpc.Map()
 	maps.DeleteFunc(ts.calls, func(id kv.ShardID, _ *calls) bool { return m.HasRemoved(id) })
-	if m.System.LastTenant == 0 || ts.cfg.BeforeTenants != nil && !ts.cfg.BeforeTenants() {
-		return
-	}
 	for i := range m.Tenants {
 		s := &m.Tenants[i]
 		place := slices.IndexFunc(s.Tenant.Founders, func(rep placement.Replica) bool {

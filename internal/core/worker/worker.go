@@ -103,7 +103,6 @@ func (w *Worker) connect(now wire.Instant) {
 		copies: w.cfg.Map.Copies(), cache: mvcc.NewCachePool(w.cfg.Bounds.Cache),
 	}
 	w.replicas.idle.connect()
-	w.replicas.levelsChanged()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
 	w.snapshots = Snapshots{
 		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects.Effects,

@@ -19,8 +19,8 @@ const (
 	Timeout = "Miruvor-Timeout"
 	// TenantHeader names the tenant in which root acts.
 	TenantHeader = "Miruvor-Tenant"
-	// ReadsOwner is sent by a client that verifies a backup, if it reads format 5. Release
-	// 0.4.0 sends "true", and reads no later format.
+	// ReadsOwner is sent by a client that verifies a backup, if it reads format 5. The previous
+	// release sends "true", and reads no later format.
 	ReadsOwner = "Miruvor-Reads-Owner"
 	// AtRevision is the revision for the time in a request. It may lack the writes of the last
 	// AtPrecision seconds before that time.

@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -10,17 +11,14 @@ import (
 // valid for it. With the prefix "cn:" or "host:", a name counts only as the one or the other.
 type Names []string
 
-// match reports whether the names allow a certificate (exact), and whether it has one of them in
-// the place that the prefix excludes (crossed).
-func (n Names) match(cert *x509.Certificate) (exact, crossed bool) {
-	for _, name := range n {
+// allow reports whether the names allow a certificate.
+func (n Names) allow(cert *x509.Certificate) bool {
+	return len(n) == 0 || slices.ContainsFunc(n, func(name string) bool {
 		name, onlyCN := strings.CutPrefix(name, "cn:")
 		name, onlyHost := strings.CutPrefix(name, "host:")
-		isCN, isHost := cert.Subject.CommonName == name, cert.VerifyHostname(name) == nil
-		exact = exact || isCN && !onlyHost || isHost && !onlyCN
-		crossed = crossed || isCN && onlyHost || isHost && onlyCN
-	}
-	return exact || len(n) == 0, crossed
+		return !onlyHost && cert.Subject.CommonName == name ||
+			!onlyCN && cert.VerifyHostname(name) == nil
+	})
 }
 
 // refuse returns the error for a certificate without an allowed name. It ends with etcd's message.

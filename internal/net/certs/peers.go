@@ -110,7 +110,7 @@ func (p *Peers) verify(state tls.ConnectionState) error {
 	case !HasHosts(cert) && !p.PlainAllowed && !p.ignoresHosts(cert):
 		return fmt.Errorf("the certificate of %s is a client's: a node's has its host as a "+
 			"subject alternative name", describe(cert))
-	case !p.allows(cert):
+	case !p.AllowedNames.allow(cert):
 		return p.AllowedNames.refuse(cert)
 	}
 	return p.Revoked.Check(state.PeerCertificates)
@@ -123,15 +123,6 @@ func (p *Peers) ignoresHosts(cert *x509.Certificate) bool {
 
 // AdmitsAll reports whether anybody may connect as a node, without a certificate.
 func (p *Peers) AdmitsAll() bool { return p.PlainAllowed || p.Verification != VerifyBoth }
-
-// allows reports whether a certificate has one of the AllowedNames. Earlier versions
-// treated etcd's flags for common names and for hosts as interchangeable. That still
-// applies if this node's own certificate depends on it.
-func (p *Peers) allows(cert *x509.Certificate) bool {
-	exact, crossed := p.AllowedNames.match(cert)
-	ownExact, ownCrossed := p.AllowedNames.match(p.own())
-	return exact || crossed && ownCrossed && !ownExact
-}
 
 // own returns the certificate with which this node dials.
 func (p *Peers) own() *x509.Certificate {

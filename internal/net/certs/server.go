@@ -85,7 +85,7 @@ func (o *ServerOptions) verify(state tls.ConnectionState) error {
 	if len(chain) == 0 {
 		return nil
 	}
-	if allowed, _ := o.AllowedNames.match(chain[0]); !allowed {
+	if !o.AllowedNames.allow(chain[0]) {
 		return o.AllowedNames.refuse(chain[0])
 	}
 	return o.Revoked.Check(chain)

@@ -234,9 +234,3 @@ func TestAddressesAreRotated(t *testing.T) {
 		mustReach(t, a, 3, "host1")
 	})
 }
-
-func TestWrongAddressOfEarlierVersionIsNoRefusal(t *testing.T) {
-	if err := refusedByPeer([]byte("n1 looks for n2 but found n3 (n3)")); onlyRefusals(err) != nil {
-		t.Errorf("%v is a refusal", err)
-	}
-}

@@ -28,11 +28,8 @@ type compressor struct {
 	buf                []byte
 }
 
-// newCompressor returns nil if the peer can't expand.
+// newCompressor returns the compressor for a connection that this node has dialled.
 func (t *Transport) newCompressor(c *conn) *compressor {
-	if !c.peerExpands {
-		return nil
-	}
 	return &compressor{
 		always:   t.opts.Zone != "" && c.peerZone != "" && t.opts.Zone != c.peerZone,
 		isQueued: func() bool { return countPackets(c.socket).Queued },

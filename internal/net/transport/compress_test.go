@@ -49,13 +49,6 @@ func TestCompressesBetweenZones(t *testing.T) {
 	}
 }
 
-func TestCompressesNothingForEarlierReleases(t *testing.T) {
-	tr := &Transport{opts: Options{Zone: "a"}}
-	if _, ok := tr.newCompressor(&conn{peerZone: "b"}).shrink(make([]byte, 8<<10), 0); ok {
-		t.Error("a peer that can't expand got a compressed message")
-	}
-}
-
 func TestCompressesWhileTheLinkIsSaturated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := new(compressor)

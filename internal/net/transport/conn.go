@@ -44,11 +44,8 @@ type conn struct {
 	address string
 	// detour is nil on a direct connection.
 	detour *detour
-	// heartbeatsApart is true if the peer accepts a separate heartbeat connection.
-	heartbeatsApart bool
-	// peerExpands is true if the peer accepts compressed data.
-	peerExpands bool
-	peerZone    string
+	// peerZone is the zone of the peer, if this node has dialled.
+	peerZone string
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
 	madeAt  time.Time

@@ -62,25 +62,15 @@ func refuse(format string, args ...any) error {
 	return &refusal{text: fmt.Sprintf(format, args...)}
 }
 
-// A node that is dialled by mistake puts wrongAddress in its refusal; earlier versions
-// put wrongAddressLegacy. The dialer matches on these strings.
-const (
-	wrongAddress       = " at this address, but it is the one of "
-	wrongAddressLegacy = " but found "
-)
-
-// WrongAddress returns an error for Handler.Hello that the other side does not count as a refusal.
-func WrongAddress(h *wire.Hello, found error) error {
-	return fmt.Errorf("%s expected %s"+wrongAddressLegacy+"%w", nameOf(h.Node), nameOfID(h.To),
-		found)
-}
+// wrongAddress is in the refusal of a node that is dialled by mistake. The dialer matches on it.
+const wrongAddress = " at this address, but it is the one of "
 
 // refusedByPeer returns the error for a frameRefusal. A wrong address does not count as a
 // refusal: the peer was not reached, and may well accept this node elsewhere or on a
 // detour.
 func refusedByPeer(payload []byte) error {
 	text := string(payload[:min(len(payload), refusalBytesMax)])
-	if strings.Contains(text, wrongAddress) || strings.Contains(text, wrongAddressLegacy) {
+	if strings.Contains(text, wrongAddress) {
 		return errors.New(text)
 	}
 	return &refusal{byPeer: true, text: text}
@@ -106,8 +96,7 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 		c.refuse(err)
 		return err
 	}
-	c.heartbeatsApart = answer.HeartbeatsApart
-	c.peerExpands, c.peerZone = answer.Expands, answer.Zone
+	c.peerZone = answer.Zone
 	return nil
 }
 

@@ -24,8 +24,6 @@ type Joined struct {
 	Map json.RawMessage `json:"map"`
 	// Founding is wire.Hello.Founding.
 	Founding []byte `json:"founded,omitempty"`
-	// Awaited tells a node before 0.3.0 that it is a founder that has never had a vote.
-	Awaited bool `json:"founding,omitempty"`
 	// New is true if this request assigned the node's ID, so it can't have had an earlier
 	// data directory.
 	New bool `json:"new,omitempty"`
@@ -61,8 +59,7 @@ func AskToJoin(
 }
 
 // AskForCluster returns the hello of the node at an address, which identifies its
-// cluster. It has no side effects. It needs only Self and TLS of opts. Nodes of earlier
-// versions refuse it.
+// cluster. It has no side effects. It needs only Self and TLS of opts.
 func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hello, error) {
 	var answer wire.Hello
 	hello := wire.Hello{Purpose: wire.ForCluster}

@@ -88,7 +88,7 @@ func (p *peer) sendOn(c *conn, directReady <-chan struct{}) error {
 	p.connected.Store(true)
 	defer p.connected.Store(false)
 	defer context.AfterFunc(p.ctx, c.close)()
-	if c.detour == nil && c.heartbeatsApart {
+	if c.detour == nil {
 		ctx, cancel := context.WithCancel(p.ctx)
 		defer cancel()
 		running.Go(func() { p.sendHeartbeats(ctx, c.address) })

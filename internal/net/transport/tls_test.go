@@ -127,7 +127,6 @@ func TestPeersWithoutTrust(t *testing.T) {
 		"common name is no host": {
 			node1, allowing("host:n1"), "refuses this side's certificate", "allowed",
 		},
-		"all have the name in the other place": {node1, allowing("cn:127.0.0.1"), "", ""},
 		"one is plain": {
 			func(*testing.T, *testCerts) *certs.Peers { return nil }, node2,
 			"n2 speaks TLS, and the other node does not", "and the other node does not",

@@ -15,18 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/feature"
-	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 
 // descriptionBytesMax is far more than a description takes.
 const descriptionBytesMax = 1 << 20
-
-// FormatEngine is the format of a new directory whose engine is not Pebble: programs that support
-// only Pebble refuse it instead of creating a new engine there. Others begin with member.Format.
-// The use of a feature may raise it: see feature.Feature.Format.
-const FormatEngine = member.Format + 1
 
 // Description is the content of node.json: enough to refuse a directory before anything
 // in it is changed.
@@ -90,9 +84,9 @@ func (d *Description) CheckEngine(dir string) error {
 // CheckReadable refuses a directory of a newer version, or of an unfinished restore.
 func (d *Description) CheckReadable(dir string) error {
 	switch {
-	case d.Format > feature.FormatMax():
+	case d.Format > feature.FormatMax:
 		return kv.Invalid("data: %s has format %d, this version understands up to %d; "+
-			"it was written by a newer version", dir, d.Format, feature.FormatMax())
+			"it was written by a newer version", dir, d.Format, feature.FormatMax)
 	case !d.Restored.IsFinished():
 		return kv.Invalid("data: the restore of a backup into %s was not finished; "+
 			"restore it again, or remove the directory", dir)
@@ -133,7 +127,7 @@ func decodeDescription(data []byte) (*Description, error) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		return nil, err
 	}
-	if d.Format > feature.FormatMax() {
+	if d.Format > feature.FormatMax {
 		return &d, nil // of a newer version, which knows how to check it
 	}
 	if again, err := d.Encode(d.Sum != ""); err != nil || !bytes.Equal(again, data) {
@@ -191,7 +185,7 @@ func (d *Dir) FollowMap(self kv.NodeID) error {
 	if d.Desc.Node != 0 {
 		return nil
 	}
-	d.Desc.Format, d.Desc.Node = max(feature.MapChanges.Format(), d.Desc.Format), self
+	d.Desc.Node = self
 	return d.WriteDescription()
 }
 

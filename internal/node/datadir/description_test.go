@@ -18,7 +18,7 @@ func TestDescriptionDamage(t *testing.T) {
 		Token: "restored-1", Checksum: "ab", Revision: 9, Finished: true,
 	}
 	elsewhere := plain
-	elsewhere.Format, elsewhere.Engine = FormatEngine, storage.RocksDB
+	elsewhere.Format, elsewhere.Engine = 2, storage.RocksDB
 	for _, desc := range []Description{plain, restoredToo, elsewhere} {
 		whole, err := desc.Encode(true)
 		if err != nil {
@@ -38,7 +38,7 @@ func TestDescriptionDamage(t *testing.T) {
 		}
 		for _, bad := range damaged {
 			d, err := decodeDescription(bad)
-			if err == nil && d.Format <= feature.FormatMax() {
+			if err == nil && d.Format <= feature.FormatMax {
 				t.Errorf("accepted %q", bad)
 			}
 		}
@@ -62,14 +62,14 @@ func TestDescriptionWithoutSum(t *testing.T) {
 // version would write exactly the same bytes.
 func FuzzDescription(f *testing.F) {
 	whole, err := Description{
-		Format:  feature.FormatMax(),
+		Format:  feature.FormatMax,
 		Cluster: 9, Name: "n1", Shape: "1 shard", Restored: &Restored{},
 	}.Encode(true)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(whole)
-	former, err := Description{Format: feature.FormatMax(), Name: "n1"}.Encode(false)
+	former, err := Description{Format: feature.FormatMax, Name: "n1"}.Encode(false)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func FuzzDescription(f *testing.F) {
 	f.Add([]byte(`{"format":99}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d, err := decodeDescription(data)
-		if err != nil || d.Format > feature.FormatMax() {
+		if err != nil || d.Format > feature.FormatMax {
 			return
 		}
 		if again, err := d.Encode(d.Sum != ""); err != nil || string(again) != string(data) {
@@ -87,7 +87,7 @@ func FuzzDescription(f *testing.F) {
 		for i := range changed {
 			changed[i] ^= 1
 			if d, err := decodeDescription(changed); err == nil && d.Sum != "" &&
-				d.Format <= feature.FormatMax() {
+				d.Format <= feature.FormatMax {
 				t.Fatalf("%s is taken, a bit off %s", changed, data)
 			}
 			changed[i] ^= 1

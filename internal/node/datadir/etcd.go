@@ -21,7 +21,7 @@ const (
 	FenceFile = "proxy"
 	// ForcedFile exists while each start has --force-new-cluster.
 	ForcedFile = "FORCED"
-	// StrictFile keeps IsStrict true.
+	// StrictFile keeps IsStrict true. Only releases 0.3.0 and 0.4.0 have written it.
 	StrictFile = "STRICT"
 	// PeerTLSFile exists if peers need their certificates at http URLs too.
 	PeerTLSFile = "PEER-TLS"

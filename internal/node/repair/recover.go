@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -40,7 +39,6 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 		if err != nil {
 			return err
 		}
-		d.Desc.Format = max(d.Desc.Format, feature.MapChanges.Format())
 		d.Desc.Node, d.Desc.Restored = found.id.Node, nil
 		d.Desc.Cluster, d.Desc.Recovering = d.Desc.Recovering, 0
 		found.Cluster = d.Desc.Cluster
@@ -64,7 +62,7 @@ func recoverAlone(
 			return found, err
 		}
 	}
-	if err := errors.Join(step("log"), d.RaiseFormat(formatFor(plan))); err != nil {
+	if err := errors.Join(step("log"), d.RaiseFormat(formatFor(&plan.Map))); err != nil {
 		return found, err
 	}
 	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {

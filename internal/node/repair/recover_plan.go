@@ -49,7 +49,7 @@ func applyPlan(
 	if done, err := plan.Check(e, r); done || err != nil {
 		return self, err
 	}
-	if err := errors.Join(d.LeaveToOperator(), d.RaiseFormat(formatFor(plan))); err != nil {
+	if err := errors.Join(d.LeaveToOperator(), d.RaiseFormat(formatFor(&plan.Map))); err != nil {
 		return self, err
 	}
 	unmark := func(engine.Batch) error { return d.UnmarkDiverged() }
@@ -88,13 +88,5 @@ func report(d *datadir.Description, e engine.Reader, logs datadir.Logs) (*recove
 	return &r, err
 }
 
-// formatFor returns the format that a directory needs after a plan. Earlier releases would serve a
-// lost tenant as an empty one.
-func formatFor(plan *recovery.Plan) int {
-	for i := range plan.Map.Tenants {
-		if plan.Map.Tenants[i].Tenant.Lost {
-			return max(plan.Map.Format(), feature.LostTenants.Format())
-		}
-	}
-	return plan.Map.Format()
-}
+// formatFor returns the format of a directory into which a recovery writes a map.
+func formatFor(m *placement.Map) int { return max(m.System.Format, feature.FormatMin) }

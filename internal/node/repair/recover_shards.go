@@ -368,7 +368,7 @@ func Resume(
 	}
 	m, warnings, err := recovery.ResumedMap(r, newest)
 	if err == nil {
-		err = d.RaiseFormat(m.Format())
+		err = d.RaiseFormat(formatFor(&m))
 	}
 	if err != nil {
 		return nil, err

@@ -168,10 +168,7 @@ func (r *restorer) run() (err error) {
 func (r *restorer) description() datadir.Description {
 	d := r.to.Dir.Desc
 	d.Cluster = r.result.Cluster
-	d.Format = max(d.Format, r.main.format, r.to.Shards.System.Format)
-	for _, t := range r.tenants {
-		d.Format = max(d.Format, t.format, feature.Tenants.Format())
-	}
+	d.Format = formatFor(&r.to.Shards)
 	d.Restored = &datadir.Restored{
 		Token: r.result.Token, Checksum: hex.EncodeToString(r.result.Checksum[:]),
 		Revision: r.result.Revision, ReadOnly: r.from.ReadOnly,

@@ -127,7 +127,7 @@ func (r *restorer) describeInMap(h *backup.Summary) {
 	}
 	if system := &r.to.Shards.System; *restored != (placement.Restored{}) || r.from.ReadOnly {
 		// The first version is the one that nodes derive from their settings.
-		system.Epoch, system.Restored, system.Format = 2, restored, feature.Histories.Format()
+		system.Epoch, system.Restored, system.Format = 2, restored, feature.FormatHistories
 	}
 }
 
@@ -153,18 +153,15 @@ func (r *restorer) progress(half, size int64) func(done int64) {
 	}
 }
 
-// noteUsers records the users and roles, and the format that they need.
+// noteUsers records the users and roles.
 func (r *restorer) noteUsers(t *auth.Tables) error {
-	if r.users = t; slices.ContainsFunc(t.Users, func(u auth.User) bool { return u.Limited }) {
-		r.main.format = max(r.main.format, feature.TenantRoles.Format())
-	}
+	r.users = t
 	return nil
 }
 
 // noteKey records the shard of a key that is attached to a lease.
 func (t *restoredTenant) noteKey(k *kv.KeyValue) error {
 	t.bytes += int64(len(k.Key) + len(k.Value))
-	t.noteLength(k.Key)
 	if k.Lease == 0 {
 		return nil
 	}
@@ -180,22 +177,12 @@ func (t *restoredTenant) noteKey(k *kv.KeyValue) error {
 	return nil
 }
 
-// noteLength records the format that a key needs.
-func (t *restoredTenant) noteLength(key []byte) {
-	if len(key) > kv.ShortKeyBytes {
-		t.format = max(t.format, feature.LongKeys.Format())
-	}
-}
-
 // noteLease records a lease.
 func (t *restoredTenant) noteLease(l *kv.Lease) error {
 	if t.leases[l.ID] == nil {
 		t.leases[l.ID] = &restoredLease{}
 	}
 	t.leases[l.ID].granted = l.Granted
-	if l.ID < 0 {
-		t.format = max(t.format, feature.NegativeLeases.Format())
-	}
 	return nil
 }
 

@@ -60,7 +60,6 @@ func (r *restorer) scanEtcd() error {
 }
 
 func (r *restorer) sortVersion(v *etcdfile.Version) error {
-	r.main.noteLength(v.Key)
 	r.key = keyspace.VersionKey(r.key[:0], v.Key, v.ModRevision)
 	r.key = binary.BigEndian.AppendUint32(r.key, ^v.Place)
 	r.value = keyspace.AppendVersion(r.value[:0], keyspace.Version{

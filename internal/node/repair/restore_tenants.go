@@ -6,7 +6,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -18,8 +17,6 @@ type restoredTenant struct {
 	// routes locates its keys.
 	routes *placement.Map
 	leases map[kv.LeaseID]*restoredLease
-	// format is the least that a directory with its data must have.
-	format int
 	bytes  int64
 	// lost means that the backup has omitted it.
 	lost bool
@@ -73,7 +70,7 @@ func (r *restorer) addOmittedTenants(now kv.Revision) {
 				Name: listed.Name, Shard: listed.Shard, Revision: now + recovery.RevisionsUnknown,
 				QuotaBytes: kv.TenantQuotaDefault, Section: -1,
 			})
-			t.lost, t.format = true, feature.LostTenants.Format()
+			t.lost = true
 			r.tenants = slices.Insert(r.tenants, i, t)
 		}
 	}

@@ -20,7 +20,7 @@ type question struct {
 	Token  string        `json:"token,omitempty"`
 	Offset int64         `json:"offset,omitempty"`
 	Tail   *tailQuestion `json:"tail,omitempty"`
-	// Caller has only Cluster and Self. It is nil outside an election, and from release 0.3.0.
+	// Caller has only Cluster and Self. It is nil outside an election.
 	Caller *lifecycle.EtcdState `json:"caller,omitempty"`
 }
 

@@ -64,13 +64,8 @@ func (o Options) Prepare(ctx context.Context, c *node.Config) error {
 	return s.dir.satisfySidecars()
 }
 
-// markOrigin makes sure that datadir.IsStrict has the same result at later starts.
+// markOrigin records that the directory runs by etcd's rules: see datadir.IsStrict.
 func (s *start) markOrigin(context.Context) error {
-	if datadir.IsStrict(s.dir.path) {
-		if err := s.dir.mark(datadir.StrictFile, ""); err != nil {
-			return datadir.Explain(s.dir.path, err)
-		}
-	}
 	if s.dir.has(datadir.FenceFile) && s.dir.has(datadir.DescriptionFile) {
 		return nil // rejoinIfWiped must see if the folder was deleted
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
@@ -319,21 +318,5 @@ func TestForceCountsAgainOnlyWithoutQuorum(t *testing.T) {
 	wantKeys(t, nodes[0], "k=v@2")
 	if members := membersOf(t, nodes[0]); len(members) != 1 {
 		t.Errorf("without a quorum, the members are %+v", members)
-	}
-}
-
-func TestStrictnessLasts(t *testing.T) {
-	t.Parallel()
-	for _, isOld := range []bool{false, true} {
-		c := newConfig(t, "m1")
-		if !isOld {
-			must(t, Options{}.Prepare(t.Context(), new(*c)))
-		}
-		n, err := node.Start(*c)
-		must(t, err)
-		must(t, n.Stop(t.Context()))
-		if run(t, Options{}, c); datadir.IsStrict(c.Dir) != isOld {
-			t.Errorf("IsStrict is not %v", isOld)
-		}
 	}
 }

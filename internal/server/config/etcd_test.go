@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,16 +63,21 @@ func TestUpgradeOpensNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		r, err := c.Resolve()
-		if err != nil {
-			t.Fatal(err)
+		c.AdvertiseClient, c.AdvertisePeer = c.Client, c.Peer
+		_, err := c.Resolve()
+		for _, flag := range []string{
+			"--listen-client-urls", "--advertise-client-urls", "--listen-peer-urls",
+			"--initial-advertise-peer-urls", "--initial-cluster", "--cors",
+		} {
+			if strings.Contains(fmt.Sprint(err), flag+" ") != strict {
+				t.Errorf("with %q, about %s: %v", files, flag, err)
+			}
 		}
-		closed := []bool{
-			r.Clients[0].TLS, !r.PeerTLS.PlainAllowed, r.Node.Cluster.Plain == "",
-			r.AdvertisesPeerTLS(), len(r.Sites.Origins) == 0,
-		}
-		if slices.Contains(closed, !strict) {
-			t.Errorf("with %q: %v", files, closed)
+		c.Client, c.Peer, c.Sites.Origins = "https://a:1", "https://a:2", nil
+		c.AdvertiseClient, c.AdvertisePeer = c.Client, c.Peer
+		c.MemberURLs = "a=https://a:2,b=https://b:2"
+		if _, err := c.Resolve(); err != nil {
+			t.Errorf("with %q, after the remedy: %v", files, err)
 		}
 	}
 }

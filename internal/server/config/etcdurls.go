@@ -48,8 +48,8 @@ func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netad
 	bound := r.readURLs("peer", r.Peer, notation.PeerPort, hasCert)
 	// Whether a node that verifies its peers does so at http URLs is up to package takeover.
 	verifies := out.PeerTLS.Verification == certs.VerifyBoth && !r.AllowPlaintext
-	if hasCert && (r.strict || !verifies) && r.impliesTLS("peer", bound) {
-		setTLS(bound)
+	if hasCert && (r.strict || !verifies) {
+		r.checkUsesTLS("peer", bound)
 	}
 	secure := slices.ContainsFunc(bound, hasTLS)
 	r.refuseIf(secure && !hasCert, "--peer is %q, which needs --peer-cert-file and "+
@@ -60,9 +60,9 @@ func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netad
 	if out.PeerURLs == nil {
 		out.PeerURLs = reachable(bound, "2380")
 	}
-	if r.strict && !slices.ContainsFunc(bound, isPlain) {
-		setTLS(out.PeerURLs)
-		setTLS(members)
+	if hasCert && (!secure || !slices.ContainsFunc(bound, isPlain)) {
+		r.refuseLostTLS("initial-advertise-peer-urls", out.PeerURLs)
+		r.refuseLostTLS("initial-cluster", members)
 	}
 	r.unwiseIf(slices.ContainsFunc(out.PeerURLs, isWildcard),
 		"--advertise-peer names every interface: only nodes on this machine can reach it there")
@@ -78,8 +78,8 @@ func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netad
 func (r *resolver) resolveClientURLs(out *Resolved) string {
 	hasCert := out.ClientTLS.Enabled()
 	bound := r.readURLs("client", r.Client, notation.ClientPort, hasCert)
-	if hasCert && r.impliesTLS("client", bound) {
-		setTLS(bound)
+	if hasCert {
+		r.checkUsesTLS("client", bound)
 	}
 	metrics := r.readURLs("metrics", r.Metrics, 0, false)
 	secure := slices.ContainsFunc(bound, hasTLS)
@@ -95,8 +95,8 @@ func (r *resolver) resolveClientURLs(out *Resolved) string {
 	if advertised == nil {
 		advertised = reachable(bound, "2379")
 	}
-	if r.strict && !slices.ContainsFunc(bound, isPlain) {
-		setTLS(advertised)
+	if hasCert && (!secure || !slices.ContainsFunc(bound, isPlain)) {
+		r.refuseLostTLS("advertise-client-urls", advertised)
 	}
 	r.unwiseIf(slices.ContainsFunc(advertised, isWildcard), "--advertise-client names every "+
 		"interface: clients on other machines can't use the list of members")

@@ -14,7 +14,7 @@ func (t *Translation) timers() {
 		switch millis, err := strconv.ParseUint(value, 0, 32); {
 		case value == "":
 		case err != nil:
-			t.add(name, value) // 0.3.0 has started with a unit
+			t.add(name, value) // it may have a unit
 		default:
 			t.add(name, strconv.FormatUint(millis, 10)+"ms")
 		}
@@ -33,7 +33,7 @@ func (t *Translation) compareInterval() {
 		if d > 0 {
 			times = append(times, d)
 		} else if err != nil && value != "" {
-			t.Ignored = append(t.Ignored, Note{name, "it is no duration"}) // 0.3.0 has started
+			t.Ignored = append(t.Ignored, Note{name, "it is no duration"})
 		}
 	}
 	if len(times) > 0 {

@@ -445,12 +445,12 @@ var lastRead = map[*reads]kv.Revision{}
 	},
 	{
 		"internal/core/replica/txn_queue.go",
-		`	if q.support.Has(feature.LargeDeletes) {
+		`	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
 `,
 		`	if mutant.Is(mutant.CompareOvertaken) {
 		view.Assigned = view.Current
 	}
-	if q.support.Has(feature.LargeDeletes) {
+	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
 `,
 	},
 	{

@@ -20,9 +20,6 @@ const (
 // of them. After each restart every tenant takes a write, and the follower gets its own. In the end
 // the follower is promoted.
 func TestUpgradeWithTenantsAndFollower(t *testing.T) {
-	if *upgradeFrom == "26596b8" || *upgradeFrom == "9c5eeddf" {
-		t.Skip("tenants and following came with 0.3.0")
-	}
 	old := buildRelease(t, *upgradeFrom)
 	u := &tenantUpgrade{t: t, primary: startClusterOf(t, old), written: map[string]int{}}
 	u.primary.enableAuth()
@@ -46,7 +43,7 @@ func TestUpgradeWithTenantsAndFollower(t *testing.T) {
 	u.undoDelete(0, "shop")
 	u.restartAs(0, "")
 
-	await(t, "the import into the catalog", func(context.Context) error {
+	await(t, "a change of a tenant", func(context.Context) error {
 		_, err := u.primary.command("tenant", "set", "shop", "--quota=1GiB", asRoot)
 		return err
 	})
@@ -122,7 +119,7 @@ func (u *tenantUpgrade) undoDelete(node int, tenant string) {
 		}
 	}
 	expect("changed 1 key", node, "undo", fmt.Sprint(int64(putAndDelete())), "--yes")
-	for i := range c.processes { // an earlier release takes no key with a time
+	for i := range c.processes {
 		expect(tenant, i, "get", key, "--at", "now")
 	}
 	putAndDelete() // the other checks count the keys

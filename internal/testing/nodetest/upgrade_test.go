@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 )
 
 var upgradeFrom = flag.String("upgrade-from", "",
-	"the commit from which the tests of upgrades begin, such as 26596b8")
+	"the commit from which the tests of upgrades begin, such as b6e417a3")
 
 // buildRelease returns the program of a commit of this repository.
 func buildRelease(t *testing.T, commit string) string {
@@ -26,9 +27,9 @@ func buildRelease(t *testing.T, commit string) string {
 	return program
 }
 
-// TestRollingUpgrade restarts the nodes of an earlier release with this program, one after
-// the other and under load, the first one also back again. Then the cluster splits a shard,
-// and gets a fourth node. Later releases than the first take part in the split.
+// TestRollingUpgrade restarts the nodes of the previous release with this program, one after
+// the other and under load, the first one also back again. The cluster splits a shard
+// meanwhile, and then gets a fourth node.
 func TestRollingUpgrade(t *testing.T) {
 	old := buildRelease(t, *upgradeFrom)
 	for name, shards := range robustShards {
@@ -39,8 +40,8 @@ func TestRollingUpgrade(t *testing.T) {
 				r.restartAs(0, "")
 				r.restartAs(1, "")
 				_, err := r.c.processes[0].client.SplitShard(t.Context(), []byte("b~"))
-				if first := *upgradeFrom == "26596b8"; first == (err == nil) {
-					t.Errorf("a split while a node has the earlier release: %v", err)
+				if err != nil {
+					t.Errorf("a split while a node has the previous release: %v", err)
 				}
 				r.restartAs(2, "")
 				r.grow(shards)
@@ -50,6 +51,53 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestUpgradeAtOnce stops all nodes of any release under load, and starts them with this program.
+// After kill -9 they replay the logs that the earlier release has written.
+func TestUpgradeAtOnce(t *testing.T) {
+	old := buildRelease(t, *upgradeFrom)
+	for name, run := range map[string]struct {
+		shards int
+		stop   func(*cluster, int)
+	}{
+		"stopped": {1, (*cluster).terminate}, "killed": {8, (*cluster).kill},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runRobustOf(t, old, run.shards, func(r *robust) {
+				r.wait(time.Second)
+				for i, p := range r.c.processes {
+					run.stop(r.c, i)
+					p.program = ""
+				}
+				r.c.startAll()
+				r.wait(time.Second)
+				r.grow(run.shards)
+			})
+		})
+	}
+}
+
+// TestRefusedUpgrade starts this program on one node of a release before the previous one. That
+// node names the remedy, the others go on, and it can go back.
+func TestRefusedUpgrade(t *testing.T) {
+	old := buildRelease(t, *upgradeFrom)
+	runRobustOf(t, old, 1, func(r *robust) {
+		r.wait(time.Second)
+		p := r.c.processes[0]
+		r.c.terminate(0)
+		p.program = ""
+		r.c.start(0)
+		await(t, "the remedy", func(ctx context.Context) error {
+			st, err := p.client.Status(ctx)
+			if err == nil && !strings.Contains(st.Waiting, "or stop all nodes") {
+				err = fmt.Errorf("the node waits for %q", st.Waiting)
+			}
+			return err
+		})
+		r.wait(time.Second)
+		r.restartAs(0, old)
+	})
 }
 
 // TestUpgradeUnderFaults kills and stops nodes while one, two and all three have this program.

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -85,32 +84,6 @@ func TestBatchSharesOneDecision(t *testing.T) {
 		}
 		if len(tries) > 3 {
 			st.Failf("%d tries were committed", len(tries))
-		}
-	})
-}
-
-// Each transaction has its own try while a node may not know the entries of batches.
-func TestNoBatchBesideEarlierRelease(t *testing.T) {
-	prove(t, twoShards, func(st *cluster) {
-		h := st.sequencer()
-		h.Worker().Replicas().SetPeer(1, 0, feature.Merges.Level())
-		if tries := h.triesOf(10); tries < 10 {
-			st.Failf("only %d tries were committed", tries)
-		}
-	})
-}
-
-// So it has while a cluster of an earlier release can still go back.
-func TestNoBatchBeforeFirstChange(t *testing.T) {
-	prove(t, twoShards, func(st *cluster) {
-		h := st.sequencer()
-		h.TakeFoundersForOld()
-		if tries := h.triesOf(10); tries < 10 {
-			st.Failf("only %d tries were committed", tries)
-		}
-		st.awaitMap(h.newMap(), 5*time.Second)
-		if tries := h.triesOf(10); tries > 3 {
-			st.Failf("after a change %d tries were committed", tries)
 		}
 	})
 }

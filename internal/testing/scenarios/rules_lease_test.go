@@ -9,7 +9,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -430,29 +429,6 @@ func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 		st.Wait(2 * time.Second)
 		st.node(3).revoke(7)
 		st.node(3).expect("g", "")
-	})
-}
-
-// A version from before merges might take FirstFuture for a shard, and wait for it for ever.
-func TestFirstFutureIsKeptFromOldVersions(t *testing.T) {
-	prove(t, setting{}, func(st *cluster) {
-		st.node(1).put("z", "1")
-		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
-		st.split("m")
-		l := st.leader(kv.SystemShard)
-		st.grant(7, 60)
-		l.write(attaches(7, "a"))
-		l.Worker().Replicas().SetPeer(st.others(l)[0].ID, 0, feature.MapChanges.Level())
-		st.grant(8, 60)
-		l.write(attaches(8, "b"))
-		logged := map[kv.LeaseID]kv.ShardID{}
-		records := l.Replica(kv.SystemShard).LeaseRecords()
-		st.must(records.Visit(func(id kv.LeaseID, r *keyspace.LeaseRecord) {
-			logged[id] = r.FirstFuture
-		}))
-		if len(logged) != 2 || logged[7] != 3 || logged[8] != 0 {
-			st.Failf("the records have %v", logged)
-		}
 	})
 }
 

@@ -42,7 +42,7 @@ func TestSplitCopiesLeasesInParts(t *testing.T) {
 		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 		st.Until("the first copies", time.Second, func() bool { return l.hasLeaseState(2, 1) })
 		if l.hasLeaseState(2, manyLeases) {
 			st.Failf("all states are copied at once")

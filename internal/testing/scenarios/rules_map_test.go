@@ -17,7 +17,7 @@ import (
 func (h *node) newMap() uint64 {
 	next := *h.Map()
 	next.System.Epoch++
-	h.st.must(h.st.await(h.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+	h.st.must(h.st.await(h.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 	return next.Version()
 }
 

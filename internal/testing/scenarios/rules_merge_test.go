@@ -1,8 +1,6 @@
 package scenarios
 
 import (
-	"bytes"
-	"errors"
 	"testing"
 	"time"
 
@@ -16,7 +14,7 @@ import (
 func (st *cluster) merge(at string) {
 	next, err := st.node(1).Map().PlanMerge([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 }
 
 // mergedAll reports whether all nodes know that one shard remains, and have no other.
@@ -67,7 +65,7 @@ func (st *cluster) restartWithout(down *node) {
 // change has the system shard take a map, and returns its refusal.
 func (st *cluster) change(next placement.Map, err error) error {
 	st.must(err)
-	req := worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}
+	req := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
 	return st.await(st.node(1).ask(req)).Err
 }
 
@@ -93,20 +91,6 @@ func TestVersionsSurviveRestarts(t *testing.T) {
 	}
 }
 
-// Earlier versions propose maps without kinds, and compare the answer byte by byte.
-func TestMapOfEarlierVersionIsTakenAsItIs(t *testing.T) {
-	prove(t, setting{}, func(st *cluster) {
-		st.Wait(2 * time.Second)
-		next, err := st.node(1).Map().PlanSplit([]byte("c"))
-		st.must(err)
-		req := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
-		done := st.await(st.node(1).ask(req))
-		if st.must(done.Err); !bytes.Equal(done.Map.Encode(), next.Encode()) {
-			st.Failf("proposed %s, got %s", next.Encode(), done.Map.Encode())
-		}
-	})
-}
-
 // A node that is down has at least the release that founded the cluster.
 func TestFirstChangeWithoutFounder(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
@@ -128,22 +112,6 @@ func TestFirstChangeByReplacements(t *testing.T) {
 		}
 		st.restartWithout(st.node(3))
 		st.must(st.change(st.node(1).Map().PlanSplit([]byte("c"))))
-	})
-}
-
-// Before the first change of a cluster that the first release has founded, a node that is down
-// may have gone back to that.
-func TestVersionsAreForgottenBeforeFirstChange(t *testing.T) {
-	prove(t, setting{}, func(st *cluster) {
-		st.Wait(2 * time.Second)
-		st.restartWithout(st.node(3))
-		for _, h := range st.others(st.node(3)) {
-			h.TakeFoundersForOld()
-		}
-		err := st.change(st.node(1).Map().PlanSplit([]byte("c")))
-		if !errors.Is(err, kv.ErrNotReady) {
-			st.Failf("a split: %v", err)
-		}
 	})
 }
 
@@ -260,7 +228,7 @@ func TestOldSplitPlanAfterMerge(t *testing.T) {
 func (st *cluster) callOffMerge(at string) {
 	next, err := st.node(1).Map().RequestBorder([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 }
 
 // mergesNothing reports whether the first node knows of no merge, in its map or its replicas.

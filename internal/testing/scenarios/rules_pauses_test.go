@@ -218,7 +218,7 @@ func (l *load) checkWait(o timedOp, what string) {
 // reshape makes a change, and returns some time after its end.
 func (l *load) reshape() {
 	next := l.nextMap(l.node(1).Map())
-	o := l.ask("new map", worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+	o := l.ask("new map", worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 	for began := l.Now(); o.reply == nil || !l.isAtRest(); l.run(tick) {
 		if l.Now() > began+20*time.Second {
 			l.Failf("%s does not end", l.step)

@@ -101,7 +101,7 @@ func (st *cluster) placeShard(by *node, shard kv.ShardID, nodes ...kv.NodeID) {
 	next.System.Epoch++
 	next.Shards = slices.Clone(next.Shards)
 	next.Shard(shard).Nodes = nodes
-	st.must(st.await(by.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+	st.must(st.await(by.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 }
 
 // A copy moves to the node of a watch, which reads the old copy until the new one is there. It has
@@ -118,7 +118,7 @@ func TestWatchLeavesOutgoingCopy(t *testing.T) {
 		next.System.Epoch++
 		next.Shards = slices.Clone(next.Shards)
 		next.Shard(1).Nodes = []kv.NodeID{l.ID, st.others(l, to, from)[0].ID, to.ID}
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 		to.Worker().UpdateMap(to.Now(), &next) // before it has the copy
 		for puts := 1; from.Replica(1) != nil; puts++ {
 			l.put("a", "1")

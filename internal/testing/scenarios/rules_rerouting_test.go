@@ -78,7 +78,7 @@ func TestRequestsOutliveTheirMap(t *testing.T) {
 		ops := []*op{h.ask(gets("z")), h.ask(worker.Request{Txn: both})}
 		next, err := h.Map().PlanSplit([]byte("t"))
 		st.must(err)
-		h.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		h.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 		st.Until("the new shard", 2*time.Second, func() bool { return st.leaderOf(3) != nil })
 		st.Hold = nil
 		st.succeedsSoon(ops...)

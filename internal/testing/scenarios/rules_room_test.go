@@ -109,7 +109,7 @@ func TestHigherQuotaDisarmsTenant(t *testing.T) {
 		next.Tenants = slices.Clone(next.Tenants)
 		next.Tenants[0].Tenant = new(*next.Tenants[0].Tenant)
 		next.Tenants[0].Tenant.QuotaBytes *= 2
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 		st.Until("no alarm", time.Second, func() bool { return !r.Alarms().IsFull() })
 		l.inTenant(puts("a", "1"))
 	})

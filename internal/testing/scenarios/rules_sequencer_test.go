@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -161,26 +160,6 @@ func TestBatchLeavesOutHugeRead(t *testing.T) {
 		st.succeedWithin(time.Second, ops[:20])
 		if err := st.await(ops[20]).Err; !errors.Is(err, kv.ErrTooLarge) || len(tries) > 3 {
 			st.Failf("after %d tries: %v", len(tries), err)
-		}
-	})
-}
-
-// The system shard's leader is of a release that has no sequencer, and can't decide a batch.
-func TestBatchWithoutSequencer(t *testing.T) {
-	prove(t, fourShards, func(st *cluster) {
-		h := st.coordinator()
-		h.Worker().Replicas().SetPeer(1, 0, feature.Level020)
-		st.Drop = func(l *sim.Message) bool {
-			if isSequence(l) {
-				l.Request.Sequence = nil // as it decodes the request
-			}
-			return l.Request != nil && l.Request.Prepare != nil && l.Request.Shard == kv.SystemShard
-		}
-		tries := st.countDecisions()
-		st.succeedWithin(tick, h.askAll(append(pairs(20, "a", "b"), pairs(20, "b/", "d")...)))
-		st.succeedWithin(tick, h.askAll(append(pairs(20, "a", "b"), pairs(20, "c", "d")...)))
-		if len(tries) > 8 {
-			st.Failf("%d tries were committed", len(tries))
 		}
 	})
 }

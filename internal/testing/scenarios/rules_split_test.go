@@ -19,7 +19,7 @@ import (
 func (st *cluster) split(at string) {
 	next, err := st.node(1).Map().PlanSplit([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 	st.Wait(5 * time.Second)
 }
 
@@ -181,7 +181,7 @@ func TestSplitFreezesShard(t *testing.T) {
 		}
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 		st.Until("the shard to be frozen", 50*time.Second, func() bool { return frozen })
 		if l.Replica(2) != nil {
 			st.Failf("the shard is split already")
@@ -235,7 +235,7 @@ func TestHistoryIsCopiedAtAPace(t *testing.T) {
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
 		began := st.Now()
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 		st.Until("the split", 2*time.Second, func() bool { return l.Replica(2) != nil })
 		if took := st.Now() - began; took < 800*time.Millisecond {
 			st.Failf("it took only %v", took)
@@ -361,7 +361,7 @@ func TestNewShardHasOneFirstLeader(t *testing.T) {
 		}
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 		st.Until("the split", 5*time.Second, func() bool { return l.Replica(2) != nil })
 		st.isolate(l)
 		st.Until("another leader of the new shard", 20*time.Second, func() bool {

@@ -23,7 +23,7 @@ func (st *cluster) assign(nodes ...*node) {
 	for _, h := range nodes {
 		next.Shard(1).Nodes = append(next.Shard(1).Nodes, h.ID)
 	}
-	st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+	st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 }
 
 // claimBacklog makes the replicas of a shard on some nodes tell their leader of a backlog, until

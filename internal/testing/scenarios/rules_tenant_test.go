@@ -28,7 +28,7 @@ func (st *cluster) addTenant() *node {
 	next := *st.node(1).Map()
 	next.System.Epoch++
 	next.System.LastTenant, next.Tenants = s.ID, []placement.Shard{s}
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
 	st.Wait(time.Second)
 	return st.leader(s.ID)
 }

@@ -88,7 +88,7 @@ func TestTxnWithManyLeases(t *testing.T) {
 func TestNewLeaseBeforeMoreLocks(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
 		h, second := st.node(3), st.leader(2)
-		h.TakeFoundersForOld() // no batches
+		h.Worker().AvoidBatches()
 		st.grant(1, 600)
 		st.Hold = func(l *sim.Message) bool { return l.Request != nil && l.Request.Decide != nil }
 		holder := h.ask(puts("a", "1", "z", "1"))
@@ -144,7 +144,7 @@ func TestForgottenCommitIsNotRepeated(t *testing.T) {
 func TestOldAbortStillHolds(t *testing.T) {
 	prove(t, setting{splitAt: []string{"m"}, mode: replica.ReadQuorum}, func(st *cluster) {
 		h, prepared := st.node(3), 0
-		h.TakeFoundersForOld() // no batches
+		h.Worker().AvoidBatches()
 		st.Drop = func(m *sim.Message) bool {
 			if m.To == h.ID && m.Response != nil && m.Response.Prepared != nil {
 				prepared++

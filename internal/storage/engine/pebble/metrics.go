@@ -69,8 +69,6 @@ func (e *Engine) Metrics() map[string]float64 {
 		"compactions_total":        float64(m.Compact.Count),
 		"compactions_failed_total": float64(m.Compact.FailedCount),
 		"compaction_debt_bytes":    float64(m.Compact.EstimatedDebt),
-		"postponed_layers":         0,
-		"throttled_seconds_total":  0,
 		"cache_bytes":              float64(m.BlockCache.Size),
 		"cache_hits_total":         float64(m.BlockCache.Hits),
 		"cache_misses_total":       float64(m.BlockCache.Misses),

@@ -63,8 +63,6 @@ func (e *Engine) Metrics() map[string]float64 {
 	counts := &e.events.counts
 	m := map[string]float64{
 		"blob_files": 0, "blob_file_bytes": 0, // values are with their keys
-		"postponed_layers":         0,
-		"throttled_seconds_total":  0,
 		"garbage_bytes":            float64(e.garbage()),
 		"iterators":                float64(e.iterators.Load()),
 		"flushes_total":            float64(counts.flushes.Load()),
