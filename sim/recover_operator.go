@@ -176,6 +176,7 @@ func (r *recoveryRun) keepSurvivors(plan *recovery.Plan) {
 // stopped returns the node's disk, for the commands.
 func (n *node) stopped() repair.Disk {
 	d := repair.Disk{FS: n.fs, Engine: n.engine, Name: n.id.String()}
+	d.Time = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC) // the real time would spoil a replay
 	for _, id := range n.c.cfg.founders() {
 		d.Founders = append(d.Founders, id.String())
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
@@ -37,6 +38,8 @@ type Dir struct {
 	FS     vfs.FS
 	lock   io.Closer
 	Desc   Description
+	// Clock is the time for a recovery of the directory. It is nil outside the simulator.
+	Clock sched.Clock
 	// describing serializes the changes of Desc while the node runs.
 	describing sync.Mutex
 	// volatile is true if FS is in memory.

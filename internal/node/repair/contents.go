@@ -3,7 +3,6 @@ package repair
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
@@ -57,7 +57,7 @@ type ShardCopy struct {
 // a directory that Recover would refuse.
 func ReadContents(dir string) (found Contents, err error) {
 	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
-		if found, _, err = planAlone(&d.Desc, e, logs); err != nil {
+		if found, _, err = planAlone(&d.Desc, e, logs, floorNow(d)); err != nil {
 			return err
 		}
 		m, err := NewestMap(e)
@@ -69,7 +69,7 @@ func ReadContents(dir string) (found Contents, err error) {
 
 // planAlone returns the plan in which only this node survives, and what it keeps.
 func planAlone(
-	d *datadir.Description, e engine.Reader, logs datadir.Logs,
+	d *datadir.Description, e engine.Reader, logs datadir.Logs, floor kv.Revision,
 ) (Contents, *recovery.Plan, error) {
 	if d.Restored != nil && d.Restored.ReadOnly {
 		return Contents{}, nil, kv.Invalid("the directory was restored with --read-only, and a " +
@@ -79,7 +79,7 @@ func planAlone(
 	if err != nil {
 		return Contents{}, nil, err
 	}
-	plan, err := recovery.NewPlanAlone(r, floorNow())
+	plan, err := recovery.NewPlanAlone(r, floor)
 	if err != nil {
 		return Contents{}, nil, err
 	}
@@ -272,4 +272,4 @@ func descriptorIn(entry *raftpb.Entry) (placement.Descriptor, error) {
 }
 
 // floorNow returns the floor of recovery.Skip.
-func floorNow() kv.Revision { return kv.RevisionOfTime(time.Now()) }
+func floorNow(d *datadir.Dir) kv.Revision { return kv.RevisionOfTime(sched.Now(d.Clock)) }

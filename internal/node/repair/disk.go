@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -24,7 +25,12 @@ type Disk struct {
 	// Name is the node's name. Founders are those of the cluster's first nodes, by their IDs.
 	Name     string
 	Founders []string
+	// Time is when a command runs.
+	Time time.Time
 }
+
+// Now implements sched.Clock.
+func (d Disk) Now() time.Time { return d.Time }
 
 func (d Disk) directory() *datadir.Dir {
 	var shape strings.Builder
@@ -32,7 +38,8 @@ func (d Disk) directory() *datadir.Dir {
 	for _, name := range d.Founders {
 		shape.WriteString(" " + strconv.Quote(name))
 	}
-	return &datadir.Dir{FS: d.FS, Desc: datadir.Description{Name: d.Name, Shape: shape.String()}}
+	desc := datadir.Description{Name: d.Name, Shape: shape.String()}
+	return &datadir.Dir{FS: d.FS, Desc: desc, Clock: d}
 }
 
 // ReadReport describes the data. The report is nil if the node has none.

@@ -52,7 +52,7 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 func recoverAlone(
 	d *datadir.Dir, e engine.Engine, log *raftlog.Log, step func(name string) error,
 ) (Contents, error) {
-	found, plan, err := planAlone(&d.Desc, e, LogsOf(log))
+	found, plan, err := planAlone(&d.Desc, e, LogsOf(log), floorNow(d))
 	if err != nil || found.id.Cluster == d.Desc.Recovering {
 		return found, err // that was done before
 	}
@@ -120,7 +120,7 @@ func isRecovering(d *datadir.Description, e engine.Reader, logs datadir.Logs) bo
 	if d.Recovering == 0 {
 		return false
 	}
-	_, _, err := planAlone(d, e, logs)
+	_, _, err := planAlone(d, e, logs, 0)
 	return !isRecoveryRefused(err)
 }
 

@@ -92,6 +92,7 @@ func revive(d *datadir.Dir, e engine.Engine, log *raftlog.Log, loss Loss) (Surve
 		err = RefuseRecovering(e, d.Path, found.Orphans...)
 	}
 	if err == nil {
+		found.floor = floorNow(d)
 		err = inOrder(d.LeaveToOperator, func() error { return found.revive(e, log) })
 	}
 	if err == nil && found.areAllChosen() {
@@ -108,6 +109,8 @@ type orphanage struct {
 	known placement.Map
 	names map[kv.NodeID]string
 	lost  map[kv.NodeID]bool
+	// floor is that of recovery.Skip.
+	floor kv.Revision
 }
 
 func findOrphans(
@@ -336,7 +339,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		case s.ID == kv.SystemShard:
 			err = o.reviveSystem(b, e, log)
 		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
-			last := recovery.Skip(s.Revision, floorNow())
+			last := recovery.Skip(s.Revision, o.floor)
 			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
 		}
 		if err != nil {
@@ -353,7 +356,7 @@ func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.L
 	if err != nil {
 		return err
 	}
-	return errors.Join(replica.AppendOracleMark(log, recovery.Skip(last, floorNow())), log.Sync(),
+	return errors.Join(replica.AppendOracleMark(log, recovery.Skip(last, o.floor)), log.Sync(),
 		placement.ReplaceMap(b, o.known), recovery.Suspend(b, e))
 }
 
@@ -373,7 +376,7 @@ func Resume(
 	if err != nil {
 		return nil, err
 	}
-	return warnings, recovery.Resume(e, log, &m, floorNow())
+	return warnings, recovery.Resume(e, log, &m, floorNow(d))
 }
 
 // repairLogs makes the logs of the replicas fit the engine.
