@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // join is the passage of a user from the default tenant to one with a key space of its own.
@@ -211,18 +212,18 @@ func (k *Keeper) compare(ctx context.Context, t *Tables, j *join) (c *comparison
 
 // add looks in the tenant for each key that a store has in a range.
 func (c *comparison) add(ctx context.Context, store kv.Store, keys kv.Range) error {
-	from, to := cursor{store: store, rest: keys}, cursor{store: c.to, rest: keys}
+	from, to := cursorOf(store, keys), cursorOf(c.to, keys)
 	for read := (readRange{store: store, keys: keys}); ; read.count++ {
-		old, err := from.next(ctx)
-		c.seen, read.since = max(c.seen, from.revision), cmp.Or(read.since, from.revision)
+		old, err := from.Next(ctx)
+		c.seen, read.since = max(c.seen, from.Revision), cmp.Or(read.since, from.Revision)
 		if old == nil {
 			c.read = append(c.read, read)
 			return err
 		}
 		c.had++
-		now, err := to.next(ctx)
+		now, err := to.Next(ctx)
 		for now != nil && bytes.Compare(now.Key, old.Key) < 0 {
-			now, err = to.next(ctx)
+			now, err = to.Next(ctx)
 		}
 		if now == nil || !bytes.Equal(now.Key, old.Key) {
 			c.missing = old.Key
@@ -237,33 +238,15 @@ func (c *comparison) add(ctx context.Context, store kv.Store, keys kv.Range) err
 	}
 }
 
-// cursor reads a range page by page. Its store is nil if there is no further page.
-type cursor struct {
-	store    kv.Store
-	rest     kv.Range
-	page     []kv.KeyValue
-	revision kv.Revision
-}
-
-// next returns nil at the end of the range, and with an error.
-func (c *cursor) next(ctx context.Context) (*kv.KeyValue, error) {
-	if len(c.page) == 0 && c.store != nil {
-		req := kv.RangeRequest{Range: c.rest, Limit: 1000, BytesMax: 1 << 20}
-		resp, err := c.store.Range(ctx, req)
-		if err != nil {
-			return nil, err
-		}
-		c.page, c.revision = resp.KVs, resp.Revision
-		if resp.More {
-			c.rest.Start = kv.PointRange(c.page[len(c.page)-1].Key).End
-		} else {
-			c.store = nil
-		}
+// cursorOf reads a range of a store. A nil store has no keys.
+func cursorOf(store kv.Store, keys kv.Range) *versions.Cursor {
+	return &versions.Cursor{
+		Request: kv.RangeRequest{Range: keys, Limit: 1000, BytesMax: 1 << 20},
+		Read: func(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+			if store == nil {
+				return kv.RangeResponse{}, nil
+			}
+			return store.Range(ctx, req)
+		},
 	}
-	if len(c.page) == 0 {
-		return nil, nil
-	}
-	pair := &c.page[0]
-	c.page = c.page[1:]
-	return pair, nil
 }

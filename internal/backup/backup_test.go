@@ -226,7 +226,7 @@ func TestWhatFailsForTheMomentIsTriedAgain(t *testing.T) {
 			{1, kv.ErrNoLeader, 0},
 			{2, kv.ErrNoLeader, 4400 * time.Millisecond},
 			{2, kv.ErrCompacted, 0},
-			{2, kv.ErrStopped, 0},
+			{2, kv.ErrTooLarge, 0},
 		} {
 			begin := time.Now()
 			err := take(func(n int) error {

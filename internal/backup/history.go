@@ -4,20 +4,18 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/timeline"
+	"github.com/miruvor/miruvor/internal/versions"
 )
-
-// watchIdleTimeout is how long a watch may deliver nothing before WriteHistory gives up.
-const watchIdleTimeout = 5 * time.Minute
 
 // WriteHistory writes a history to w: every change of store above the revision after, up
 // to the backup next, which was just made of store. It has the leases of these changes,
-// and the users and roles, like a backup. Only opts.Users and opts.Times are used.
+// and the users and roles, like a backup. Only Users, Times and Retry of opts are used.
 //
 // It returns kv.ErrCompacted if some of the changes are gone, and errors of the store and of
 // w. After an error, the data in w is not a valid history.
@@ -28,7 +26,7 @@ func WriteHistory(
 		return Summary{}, kv.Invalid("backup: there is no history from %v to %v", after,
 			next.Revision)
 	}
-	j := &job{store: store, opts: opts, leased: map[kv.LeaseID]bool{}}
+	j, from := &job{opts: opts}, versions.New(store, opts.reading(next.Revision))
 	j.summary.Header = next.Header
 	j.summary.History, j.summary.After, j.summary.NextKeysCRC = 0, after, next.KeysCRC
 	users, err := j.users(ctx)
@@ -39,10 +37,10 @@ func WriteHistory(
 	if j.out, err = newWriter(w, j.summary.Header, users, times...); err != nil {
 		return Summary{}, err
 	}
-	if err := j.changes(ctx); err != nil {
+	if err := writeChanges(ctx, from, j.out, after, next.Revision); err != nil {
 		return Summary{}, err
 	}
-	if err := j.leases(ctx); err != nil {
+	if err := from.Leases(ctx, j.out.lease); err != nil {
 		return Summary{}, err
 	}
 	if err := j.out.finish(&j.summary); err != nil {
@@ -51,58 +49,21 @@ func WriteHistory(
 	return j.summary, nil
 }
 
-// changes writes the changes of a history, as a watch delivers them.
-func (j *job) changes(ctx context.Context) error {
-	stream, err := j.store.Watch(ctx)
-	if err != nil {
-		return fmt.Errorf("backup: history: %w", err)
-	}
-	defer stream.Close()
-	err = Persist(ctx, func() error {
-		_, err := stream.Add(kv.WatchRequest{From: j.summary.After + 1})
+// writeChanges writes the changes above the revision after, up to and including through.
+func writeChanges(
+	ctx context.Context, from *versions.Store, out *writer, after, through kv.Revision,
+) error {
+	err := from.Changes(ctx, after, through, func(events []kv.Event) (err error) {
+		for i := 0; i < len(events) && err == nil; i++ {
+			err = out.change(&events[i])
+		}
 		return err
 	})
+	if errors.Is(err, kv.ErrCompacted) {
+		err = fmt.Errorf("%w; keep more of the past", err)
+	}
 	if err != nil {
-		return fmt.Errorf("backup: history: %w", err)
-	}
-	stream.Progress() // the last revisions may have no event
-	for reached := j.summary.After; reached < j.summary.Revision; {
-		resp, err := nextResponse(ctx, stream)
-		if err != nil {
-			return fmt.Errorf("backup: history above %v: %w", reached, err)
-		}
-		if err := j.events(resp.Events); err != nil {
-			return err
-		}
-		reached = resp.Revision
-	}
-	return nil
-}
-
-func nextResponse(ctx context.Context, stream kv.WatchStream) (kv.WatchResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, watchIdleTimeout)
-	defer cancel()
-	resp, err := stream.Next(ctx)
-	if err == nil && resp.Compacted != 0 {
-		err = kv.Because(kv.ErrCompacted, "the changes before revision %d are compacted; "+
-			"keep more of the past", int64(resp.Compacted))
-	}
-	return resp, err
-}
-
-// events writes the events that belong to the history.
-func (j *job) events(events []kv.Event) error {
-	for i := range events {
-		e := &events[i]
-		if e.KV.ModRevision > j.summary.Revision {
-			break
-		}
-		if e.KV.Lease != 0 {
-			j.leased[e.KV.Lease] = true
-		}
-		if err := j.out.change(e); err != nil {
-			return err
-		}
+		return fmt.Errorf("backup: history above %v: %w", after, err)
 	}
 	return nil
 }

@@ -66,12 +66,6 @@ type journalSink struct {
 // PeekJournal returns the header of a journal without consuming it, or false for other files.
 func PeekJournal(src *bufio.Reader) (Header, bool) { return peek(src, versionJournal) }
 
-// PeekHeader returns the header of any file without consuming it, or the zero Header.
-func PeekHeader(src *bufio.Reader) Header {
-	h, _ := peek(src, 0)
-	return h
-}
-
 // HasTenants reports whether src begins a backup with tenants, without consuming it.
 func HasTenants(src *bufio.Reader) bool {
 	_, has := peek(src, versionTenants)

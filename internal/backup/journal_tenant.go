@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/timeline"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // tenantTrack has the spans of one shard in a journal.
@@ -125,29 +126,23 @@ func writeSpan(ctx context.Context, store kv.Store, out *writer, s *Span) error 
 	if err := out.json(kindSpan, s); err != nil {
 		return err
 	}
-	j := &job{
-		store: store, out: out, leased: map[kv.LeaseID]bool{},
-		opts: Options{PageBytes: aheadPageBytes, Hold: true},
-	}
+	opts := Options{PageBytes: aheadPageBytes, Hold: true}
+	from := versions.New(store, opts.reading(s.After))
 	if s.HasBase {
-		j.summary.Revision = s.After
-		page, err := j.page(ctx, nil)
-		if err == nil {
-			err = j.keys(ctx, page, func(k *kv.KeyValue) error {
-				return out.change(&kv.Event{KV: *k})
-			})
-		}
+		err := from.Keys(ctx, kv.Range{}, func(page []kv.KeyValue) (err error) {
+			for i := 0; i < len(page) && err == nil; i++ {
+				err = out.change(&kv.Event{KV: page[i]})
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
 	}
-	if j.summary.After, j.summary.Revision = s.After, s.Revision; s.After < s.Revision {
-		if err := j.changes(ctx); err != nil {
+	if s.After < s.Revision {
+		if err := writeChanges(ctx, from, out, s.After, s.Revision); err != nil {
 			return err
 		}
 	}
-	for _, id := range s.Granted {
-		j.leased[id] = true
-	}
-	return (&leaseReader{store, j.leased}).each(ctx, out.lease)
+	return from.SomeLeases(ctx, s.Granted, out.lease)
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"sync"
@@ -43,7 +44,7 @@ func (j *job) readAhead(ctx context.Context, tenants []auth.Tenant) []*smallSect
 		reading.Go(func() {
 			s := &smallSection{}
 			ahead := &job{opts: j.opts, shards: j.shards, out: &writer{w: s, sum: sha256.New()}}
-			ahead.opts.PageBytes = min(j.opts.PageBytes, aheadPageBytes)
+			ahead.opts.PageBytes = min(cmp.Or(j.opts.PageBytes, aheadPageBytes), aheadPageBytes)
 			err := ahead.section(ctx, Tenant{Name: t.Name, Shard: t.Shard}, t.Shard)
 			if err == nil && ahead.out.flush() == nil && len(s.blocks) > 0 {
 				s.counts, sections[i] = *ahead.out.in, s

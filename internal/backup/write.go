@@ -1,17 +1,16 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/timeline"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Progress is the progress of a backup.
@@ -41,6 +40,8 @@ type Options struct {
 	Anonymous bool
 	// Hold lets the reads outlast a compaction: see kv.RangeRequest.
 	Hold bool
+	// Retry repeats the requests that fail for the moment.
+	Retry versions.Retry
 	// PageBytes is the approximate size of a page, 0 for 4 MiB.
 	PageBytes int
 	// Time is the time in the backup, the zero Time for now.
@@ -52,7 +53,12 @@ type Options struct {
 	Times timeline.Line
 }
 
-const defaultPageBytes = 4 << 20
+// reading returns the options for reading a store's keys as of a revision, 0 for the current one.
+func (o *Options) reading(at kv.Revision) versions.Options {
+	return versions.Options{
+		Request: kv.RangeRequest{Revision: at, BytesMax: o.PageBytes, Hold: o.Hold}, Retry: o.Retry,
+	}
+}
 
 // Write writes a backup of store to w: all keys at one revision, by default the current
 // one at the start, while clients continue to write. Memory is bounded by a page and
@@ -66,25 +72,37 @@ const defaultPageBytes = 4 << 20
 // Users and roles have no revision either. They are read once the revision is known, so
 // they are never older than the keys that they protect.
 //
-// Temporary errors, as during an election, are retried for some seconds. Write returns
+// Temporary errors, as during an election, are retried as opts.Retry says. Write returns
 // kv.ErrCompacted if the revision was compacted before all keys were read, and errors
 // of the store and of w. After an error, the data in w is not a valid backup.
 func Write(ctx context.Context, store kv.Store, w io.Writer, opts Options) (Summary, error) {
-	opts.PageBytes = cmp.Or(opts.PageBytes, defaultPageBytes)
 	if opts.Time.IsZero() {
 		opts.Time = time.Now()
 	}
-	status, err := store.Status(ctx)
+	var status kv.Status
+	err := opts.Retry.Once(ctx, func(ctx context.Context) (err error) {
+		status, err = store.Status(ctx)
+		return err
+	})
 	if err != nil {
 		return Summary{}, fmt.Errorf("backup: %w", err)
 	}
-	job := &job{store: store, opts: opts, leased: map[kv.LeaseID]bool{}}
-	job.summary.Cluster, job.summary.Revision = status.Cluster, opts.Revision
+	from, err := versions.Open(ctx, store, opts.reading(opts.Revision))
+	if err != nil && opts.Revision != 0 {
+		return Summary{}, fmt.Errorf("backup: as of revision %d: %w", opts.Revision, err)
+	} else if err != nil {
+		return Summary{}, fmt.Errorf("backup: %w", err)
+	}
+	job := &job{opts: opts, total: -1}
+	job.summary.Cluster, job.summary.Revision = status.Cluster, from.Head().Revision
 	if !opts.Anonymous {
 		job.summary.History = status.History.ID
 	}
 	job.summary.Time = opts.Time.UTC().Truncate(time.Millisecond)
-	if err := job.run(ctx, w); err != nil {
+	if opts.Progress != nil {
+		job.count(ctx, store)
+	}
+	if err := job.run(ctx, from, w); err != nil {
 		return Summary{}, err
 	}
 	return job.summary, nil
@@ -92,26 +110,16 @@ func Write(ctx context.Context, store kv.Store, w io.Writer, opts Options) (Summ
 
 // job is a backup that is being taken.
 type job struct {
-	store   kv.Store
 	opts    Options
 	out     *writer
 	summary Summary
-	// leased has the leases with keys.
-	leased map[kv.LeaseID]bool
 	// total is the number of keys, -1 if it is not known.
 	total int64
 	// shards is the last list of the tenants' shards.
 	shards []kv.TenantShard
 }
 
-func (j *job) run(ctx context.Context, w io.Writer) error {
-	page, err := j.page(ctx, nil)
-	if err != nil {
-		return err
-	}
-	if j.opts.Revision == 0 {
-		j.summary.Revision = page.Revision
-	}
+func (j *job) run(ctx context.Context, from versions.Source, w io.Writer) error {
 	users, err := j.users(ctx)
 	if err != nil {
 		return err
@@ -124,11 +132,7 @@ func (j *job) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	j.count(ctx)
-	if err := j.keys(ctx, page, j.out.key); err != nil {
-		return err
-	}
-	if err := j.leases(ctx); err != nil {
+	if err := j.keysAndLeases(ctx, from); err != nil {
 		return err
 	}
 	if users != nil {
@@ -152,7 +156,7 @@ func (j *job) users(ctx context.Context) (t *auth.Tables, err error) {
 }
 
 func (j *job) readUsers(ctx context.Context) (t *auth.Tables, err error) {
-	err = Persist(ctx, func() (err error) {
+	err = j.opts.Retry.Do(ctx, func(ctx context.Context) (err error) {
 		t, err = j.opts.Users(ctx)
 		return err
 	})
@@ -163,86 +167,37 @@ func (j *job) readUsers(ctx context.Context) (t *auth.Tables, err error) {
 }
 
 // count counts the keys, to show the progress.
-func (j *job) count(ctx context.Context) {
-	j.total = -1
-	if j.opts.Progress == nil {
-		return
-	}
-	resp, err := j.store.Range(ctx, kv.RangeRequest{
-		Revision: j.summary.Revision, CountOnly: true,
-	})
-	if err == nil {
-		j.total = resp.Count
-	}
-}
-
-// page reads the next keys from start on. The first page sets the revision.
-func (j *job) page(ctx context.Context, start []byte) (kv.RangeResponse, error) {
-	var resp kv.RangeResponse
-	request := func() (err error) {
-		resp, err = j.store.Range(ctx, kv.RangeRequest{
-			Range: kv.Range{Start: start}, Revision: j.summary.Revision, BytesMax: j.opts.PageBytes,
-			Hold: j.opts.Hold,
-		})
+func (j *job) count(ctx context.Context, store kv.Store) {
+	_ = j.opts.Retry.Once(ctx, func(ctx context.Context) error { // else the total stays unknown
+		req := kv.RangeRequest{Revision: j.summary.Revision, CountOnly: true}
+		resp, err := store.Range(ctx, req)
+		if err == nil {
+			j.total = resp.Count
+		}
 		return err
-	}
-	var err error
-	if j.out == nil {
-		err = request() // a failed first page needs no retry
-	} else {
-		err = Persist(ctx, request)
-	}
-	switch {
-	case j.out == nil && j.opts.Revision != 0 && err != nil:
-		return resp, fmt.Errorf("backup: as of revision %d: %w", j.opts.Revision, err)
-	case errors.Is(err, kv.ErrCompacted):
-		return resp, fmt.Errorf("backup: the cluster was compacted beyond %v while keys were read "+
-			"at it; keep more of the past, or begin again: %w", j.summary.Revision, err)
-	case err != nil:
-		return resp, fmt.Errorf("backup: keys from %q on: %w", start, err)
-	}
-	return resp, nil
+	})
 }
 
-// keys writes the page and all following ones.
-func (j *job) keys(
-	ctx context.Context, page kv.RangeResponse, write func(*kv.KeyValue) error,
-) error {
-	for {
-		for i := range page.KVs {
-			k := &page.KVs[i]
-			if k.Lease != 0 {
-				j.leased[k.Lease] = true
-			}
-			if err := write(k); err != nil {
+// keysAndLeases writes all keys of a source, and then its leases.
+func (j *job) keysAndLeases(ctx context.Context, from versions.Source) error {
+	err := from.Keys(ctx, kv.Range{}, func(page []kv.KeyValue) error {
+		for i := range page {
+			if err := j.out.key(&page[i]); err != nil {
 				return err
 			}
 		}
-		j.reportProgress()
-		switch {
-		case !page.More:
-			return nil
-		case len(page.KVs) == 0:
-			return fmt.Errorf("backup: %w: a page without keys says that there are more",
-				kv.ErrCorrupt)
+		if j.opts.Progress != nil {
+			written := j.out.written + int64(len(j.out.body))
+			j.opts.Progress(Progress{Keys: j.out.in.keys, Total: j.total, Bytes: written})
 		}
-		last := page.KVs[len(page.KVs)-1].Key
-		var err error
-		if page, err = j.page(ctx, append(slices.Clone(last), 0)); err != nil {
-			return err
-		}
+		return nil
+	})
+	if errors.Is(err, kv.ErrCompacted) {
+		return fmt.Errorf("backup: the cluster was compacted beyond %v while keys were read "+
+			"at it; keep more of the past, or begin again: %w", from.Head().Revision, err)
 	}
-}
-
-func (j *job) reportProgress() {
-	if j.opts.Progress != nil {
-		j.opts.Progress(Progress{
-			Keys: j.out.in.keys, Total: j.total, Bytes: j.out.written + int64(len(j.out.body)),
-		})
+	if err != nil {
+		return err
 	}
-}
-
-// leases writes all leases, by id.
-func (j *job) leases(ctx context.Context) error {
-	return EachLease(ctx, j.store, j.leased, j.out.lease)
+	return from.Leases(ctx, j.out.lease)
 }

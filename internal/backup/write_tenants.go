@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Tenants is a node's access to all tenants. It checks no permissions.
@@ -118,7 +119,7 @@ func (j *job) tenant(ctx context.Context, t auth.Tenant) (err error) {
 // section writes a shard as the section t, which is void after an error.
 func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
 	var store TenantStore
-	err := Persist(ctx, func() (err error) {
+	err := versions.Retry{}.Do(ctx, func(ctx context.Context) (err error) {
 		store, t.QuotaBytes, err = j.openTenant(ctx, shard)
 		return err
 	})
@@ -129,21 +130,17 @@ func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
 	if err != nil || !hasCurrentKeys(before.Mode) {
 		return err
 	}
-	part := &job{
-		store: store, out: j.out, leased: map[kv.LeaseID]bool{},
-		opts: Options{PageBytes: j.opts.PageBytes, Hold: true},
-	}
-	page, err := part.page(ctx, nil)
+	// A tenant gets only the short retries, so that one without a leader delays no other for long.
+	part := &job{out: j.out, opts: Options{PageBytes: j.opts.PageBytes, Hold: true}}
+	from, err := versions.Open(ctx, store, part.opts.reading(0))
 	if err != nil {
 		return err
 	}
-	t.Revision, part.summary.Revision = page.Revision, page.Revision
+	t.Revision = from.Head().Revision
 	if err := j.out.single(kindTenant, appendTenant(nil, &t)); err != nil {
 		return err
 	}
-	if err = part.keys(ctx, page, j.out.key); err == nil {
-		err = part.leases(ctx)
-	}
+	err = part.keysAndLeases(ctx, from)
 	if err = unlessCopied(ctx, store, before, err); err != nil {
 		return cmp.Or(j.out.single(kindVoid, binary.AppendUvarint(nil, uint64(t.Shard))), err)
 	}
@@ -189,7 +186,7 @@ func (j *job) openTenant(
 
 // ModeOf returns the mode and the revision of a tenant.
 func ModeOf(ctx context.Context, t TenantStore) (state wire.Followed, err error) {
-	err = Persist(ctx, func() (err error) {
+	err = versions.Retry{}.Do(ctx, func(ctx context.Context) (err error) {
 		state, err = t.Follow(ctx, wire.Follow{Op: wire.FollowGet})
 		return err
 	})

@@ -48,7 +48,7 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	if err != nil {
 		return err
 	}
-	if snap.Revision < watched.Revision || watched.Cluster != head.Cluster {
+	if snap.Head().Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
 	}
 	if cause != nil && !errors.Is(cause, errDiverged) {
@@ -62,7 +62,7 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 		}
 	}
 	if cause == nil {
-		err = s.replace(ctx, s.claim(wire.ModeCopying, head), wire.ModeFollowing, snap.parts)
+		err = s.replace(ctx, s.claim(wire.ModeCopying, head), wire.ModeFollowing, snap.parts(ctx))
 	} else {
 		err = s.switchTo(ctx, snap, head, cause)
 	}
@@ -71,8 +71,8 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 		if s.sharesUsers(s.link.record) {
 			s.link.notePasswords(&snap.Summary)
 		}
-		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
-			"took", s.since(began))
+		s.cfg.Log.Info("copied the source", "revision", int64(snap.Summary.Revision),
+			"bytes", snap.Summary.Bytes, "took", s.since(began))
 	}
 	return err
 }
@@ -113,20 +113,21 @@ func (s *session) checkLastSize(ctx context.Context) error {
 
 // checkSnapshot verifies a whole snapshot of the source.
 func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snapshot, error) {
-	snap, err := readSnapshot(ctx, snapshotName, file, s.position)
-	if s.needs = snap.versionBytes; err == nil {
+	snap, err := readSnapshot(ctx, file, s.position)
+	head := snap.Head()
+	if s.needs = head.Bytes; err == nil {
 		err = s.checkRoom(ctx, s.needs)
 	}
-	if err != nil || snap.Compacted <= kv.FirstRevision || snap.Compacted < snap.Revision {
+	if err != nil || head.Floor <= kv.FirstRevision || head.Floor < head.Revision {
 		return snap, err
 	}
 	// If compactions keep overtaking a Miruvor's snapshot, that claims to be compacted at the next
 	// revision, whose changes it lacks. The source has no such compaction.
-	switch _, err = s.link.Head(ctx, snap.Compacted-1); {
+	switch _, err = s.link.Head(ctx, head.Floor-1); {
 	case err == nil:
 		err = errors.New("the source's compactions have overtaken its snapshot")
 	case errors.Is(err, kv.ErrCompacted):
-		_, err = s.link.Head(ctx, snap.Revision)
+		_, err = s.link.Head(ctx, head.Revision)
 	}
 	return snap, err
 }

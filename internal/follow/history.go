@@ -140,7 +140,7 @@ func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
 			int64(s.position))
 	}
 	for _, theirs := range snap.witnesses {
-		if theirs.Key == nil || snap.Compacted <= s.position {
+		if theirs.Key == nil || snap.Head().Floor <= s.position {
 			continue
 		}
 		own, err := s.Node.Range(ctx,

@@ -91,7 +91,7 @@ func (s *session) stageSnapshot(ctx context.Context, snap *snapshot) (count int,
 	if _, err := s.pushWhole(ctx, r); err != nil {
 		return 0, err
 	}
-	err = snap.parts(func(p *part) error {
+	err = snap.parts(ctx)(func(p *part) error {
 		count++
 		return s.stage(ctx, count-1, p)
 	})
@@ -161,9 +161,6 @@ func (s *session) replayLarge(ctx context.Context, rev kv.Revision, writes []mvc
 	}
 	for i := 0; i < len(all) && err == nil; i++ {
 		err = s.stage(ctx, i, all[i])
-	}
-	if errors.Is(err, kv.ErrNotReady) { // an upgrade is under way
-		err = nil
 	}
 	for i := 0; i < len(all) && err == nil; i++ {
 		err = s.send(ctx, all[i].batch())

@@ -13,6 +13,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Copier is a tenant that can take the versions of another.
@@ -23,7 +25,8 @@ type Copier interface {
 
 // Copy writes versions under their own revisions. Its leases don't expire before Finish.
 type Copy interface {
-	// Add takes events in the order of their revisions, and Flush writes all that it has taken.
+	// Add takes events in the order of their revisions, and keeps no memory of theirs. Flush writes
+	// all that it has taken.
 	Add(ctx context.Context, resp *kv.WatchResponse) error
 	Flush(ctx context.Context) error
 	// Grant and Forget change a lease, but not its keys. They are safe for concurrent use.
@@ -38,8 +41,14 @@ type claim struct {
 	*Manager
 	fill     Fill
 	from, to kv.Tenant
-	versions versionCopy
-	leases   leaseCopy
+	// source reads the prefix in the default tenant, and out writes the new shard.
+	source *versions.Store
+	out    Copy
+	// bytes counts the keys and values of all copied versions.
+	bytes int64
+	// leased has the copied keys that have a lease now.
+	leased map[string]kv.LeaseID
+	leases leaseCopy
 }
 
 // Claim makes a tenant of a prefix while it serves, with its history and leases. Without a quota in
@@ -49,8 +58,12 @@ func (m *Manager) Claim(ctx context.Context, s placement.Settings) (kv.ShardID, 
 	if err != nil {
 		return 0, err
 	}
-	c := &claim{Manager: m, from: from}
-	defer c.versions.close()
+	c := &claim{Manager: m, from: from, leased: map[string]kv.LeaseID{}}
+	defer func() {
+		if c.source != nil {
+			c.source.Close()
+		}
+	}()
 	c.fill = Fill{Settings: s, Prepare: c.prepare, Finish: c.finish}
 	if err := c.checkImports(ctx); err != nil { // a refusal should cost no shard
 		return 0, err
@@ -59,11 +72,14 @@ func (m *Manager) Claim(ctx context.Context, s placement.Settings) (kv.ShardID, 
 		return 0, err
 	}
 	shard, err := m.Fill(ctx, &c.fill)
+	if errors.Is(err, kv.ErrCompacted) {
+		err = kv.Because(kv.ErrConflict, "a compaction has overtaken the copy; try again")
+	}
 	if err != nil {
 		return 0, err
 	}
 	m.cfg.Log.Info("a prefix has become a tenant", "prefix", string(s.Prefix), "tenant", s.Name,
-		"revision", int64(c.versions.through), "bytes", c.versions.bytes, event.Move)
+		"revision", int64(c.source.Head().Revision), "bytes", c.bytes, event.Move)
 	_, _ = m.clear(ctx, shard) // else the leader does it
 	return shard, nil
 }
@@ -93,8 +109,10 @@ var errImporting = kv.Invalid("an import of these keys is unfinished")
 // checkImports returns errImporting. An import writes its keys together with its mark, so they must
 // stay in one tenant.
 func (c *claim) checkImports(ctx context.Context) error {
-	req := kv.RangeRequest{Range: kv.PrefixRange([]byte(kv.ImportMarks)), KeysOnly: true}
-	return eachPage(ctx, c.from, req, func(marks []kv.KeyValue) error {
+	pages := versions.Cursor{Read: c.from.Range, Request: kv.RangeRequest{
+		Range: kv.PrefixRange([]byte(kv.ImportMarks)), KeysOnly: true, Limit: pageKeys,
+	}}
+	return pages.Each(kv.WithContinuation(ctx), func(marks []kv.KeyValue) error {
 		for i := range marks {
 			prefix := marks[i].Key[len(kv.ImportMarks):]
 			if kv.PrefixRange(prefix).Overlaps(kv.PrefixRange(c.fill.Prefix)) {
@@ -125,6 +143,12 @@ const (
 	roundsMax  = 8
 )
 
+// A page is small enough not to delay the requests of clients.
+const (
+	pageKeys  = 1000
+	pageBytes = 1 << 20
+)
+
 func (c *claim) prepare(ctx context.Context, shard kv.ShardID) (err error) {
 	if c.to, err = c.cfg.Node.Tenant(ctx, shard); err != nil {
 		return err
@@ -133,57 +157,102 @@ func (c *claim) prepare(ctx context.Context, shard kv.ShardID) (err error) {
 	if !ok {
 		return kv.Invalid("this store can't make a tenant of a prefix")
 	}
-	out, err := copier.BeginCopy(ctx)
-	if err != nil {
+	if c.out, err = copier.BeginCopy(ctx); err != nil {
 		return err
 	}
 	keys := kv.PrefixRange(c.fill.Prefix)
-	c.versions = versionCopy{
-		from: c.from, to: out, keys: keys, temp: c.cfg.Temp, leased: map[string]kv.LeaseID{},
-		bytesMax: cmp.Or(c.fill.QuotaBytes, kv.TenantQuotaMax),
+	c.leases = leaseCopy{rt: c.cfg.Runtime, from: c.from, to: c.out, keys: keys}
+	opts := versions.Options{
+		Request: kv.RangeRequest{Range: keys, Limit: pageKeys, BytesMax: pageBytes},
+		Retry:   versions.Retry{Runtime: c.cfg.Runtime}, Temp: versions.Temp{Dir: c.cfg.Temp},
 	}
-	c.leases = leaseCopy{rt: c.cfg.Runtime, from: c.from, to: out, keys: keys}
+	// The history up to this revision belongs to an earlier tenant of the prefix.
 	retired := c.cfg.Node.ShardMap().System.Retired.Floor(keys)
-	if err = c.versions.begin(ctx, retired); err == nil {
+	c.source, err = versions.OpenHistory(kv.WithContinuation(ctx), c.from, opts, retired)
+	if err == nil {
+		err = c.copy(ctx, c.source.ByRevision)
+	}
+	if err == nil {
 		err = c.copyLeases(ctx)
 	}
 	for round := 0; err == nil && round < roundsMax; round++ {
 		began := c.cfg.Runtime.Now()
-		if err = c.versions.catchUp(ctx); c.cfg.Runtime.Now().Sub(began) < shortRound {
+		err = c.copy(ctx, c.source.CatchUp)
+		if c.cfg.Runtime.Now().Sub(began) < shortRound {
 			break
 		}
 	}
 	return err
 }
 
+// copy writes all that a read of the source visits, and brings the new shard to its revision.
+func (c *claim) copy(
+	ctx context.Context, read func(context.Context, func([]kv.Event) error) error,
+) error {
+	err := read(kv.WithContinuation(ctx), func(events []kv.Event) error {
+		if err := c.count(events); err != nil {
+			return err
+		}
+		return c.out.Add(ctx, &kv.WatchResponse{Events: events})
+	})
+	if err == nil {
+		err = c.out.Add(ctx, &kv.WatchResponse{Revision: c.source.Head().Revision})
+	}
+	if err != nil {
+		return err
+	}
+	return c.out.Flush(ctx)
+}
+
+// count notes the sizes and leases of some versions, and refuses what a tenant can't hold.
+func (c *claim) count(events []kv.Event) error {
+	for i := range events {
+		v := &events[i].KV
+		if len(v.Key) > kv.ShortKeyBytes {
+			return kv.Invalid("the key %.100q is too long: a tenant's limit is %d bytes", v.Key,
+				kv.ShortKeyBytes)
+		}
+		c.bytes += int64(len(v.Key) + len(v.Value))
+		if v.Lease == 0 || events[i].Deleted {
+			delete(c.leased, string(v.Key))
+		} else {
+			c.leased[string(v.Key)] = v.Lease
+		}
+	}
+	if quota := cmp.Or(c.fill.QuotaBytes, kv.TenantQuotaMax); c.bytes > quota {
+		return kv.Invalid("the keys and their history exceed the quota of %s; raise it, or compact",
+			notation.Size(quota))
+	}
+	return nil
+}
+
 // copyLeases copies none for a prefix that nobody has used.
 func (c *claim) copyLeases(ctx context.Context) error {
-	if c.versions.bytes == 0 {
+	if c.bytes == 0 {
 		return nil
 	}
-	return c.leases.update(ctx, c.versions.leased)
+	return c.leases.update(ctx, c.leased)
 }
 
 // finish runs while no client can read or write the prefix.
 func (c *claim) finish(ctx context.Context, _ kv.ShardID) error {
-	v := &c.versions
 	err := c.checkImports(ctx)
 	if err == nil {
-		err = v.catchUp(ctx)
+		err = c.copy(ctx, c.source.CatchUp)
 	}
 	if err == nil {
 		err = c.copyLeases(ctx)
 	}
 	if err == nil {
-		err = v.to.Finish(ctx, v.floor)
+		err = c.out.Finish(ctx, c.source.Head().Floor)
 	}
 	if err == nil {
 		err = c.leases.revokeEnded(ctx, c.to)
 	}
-	if v.bytes > 0 {
-		c.fill.Outcome.Claimed = v.through
+	if c.bytes > 0 {
+		c.fill.Outcome.Claimed = c.source.Head().Revision
 	}
 	c.fill.Outcome.QuotaBytes = cmp.Or(c.fill.QuotaBytes,
-		min(max(2*v.bytes, kv.TenantQuotaDefault), kv.TenantQuotaMax))
+		min(max(2*c.bytes, kv.TenantQuotaDefault), kv.TenantQuotaMax))
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // clear deletes the default tenant's copy of a claimed prefix, and returns a revision without it,
@@ -28,8 +29,11 @@ func (m *Manager) clear(ctx context.Context, shard kv.ShardID) (kv.Revision, err
 		return 0, err
 	}
 	c := clearing{m.cfg.Runtime, store, kv.PrefixRange(s.Tenant.Prefix), upTo}
-	req := kv.RangeRequest{Range: c.keys, BytesMax: pageBytes}
-	err = eachPage(ctx, store, req, func(page []kv.KeyValue) error { return c.delete(ctx, page) })
+	req := kv.RangeRequest{Range: c.keys, Limit: pageKeys, BytesMax: pageBytes}
+	pages := versions.Cursor{Read: store.Range, Request: req}
+	err = pages.Each(kv.WithContinuation(ctx), func(page []kv.KeyValue) error {
+		return c.delete(ctx, page)
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -14,7 +14,6 @@ package hosting
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -91,9 +90,7 @@ const (
 func (m *Manager) persist(ctx context.Context, step func() error) error {
 	for try := 1; ; try++ {
 		err := step()
-		passes := errors.Is(err, kv.ErrUncertain) || errors.Is(err, kv.ErrTimeout) ||
-			errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTooManyRequests)
-		if !passes || try == persistTries || !m.cfg.Runtime.Sleep(ctx, retryPause) {
+		if !kv.IsTemporary(err) || try == persistTries || !m.cfg.Runtime.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

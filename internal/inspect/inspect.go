@@ -16,7 +16,6 @@ package inspect
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -27,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/timeline"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Cluster is a node's access to its cluster. It checks no permissions.
@@ -167,28 +167,14 @@ func pushRest(
 	return append(stack, req)
 }
 
-const (
-	// retryFor outlasts an election and a burst of load.
-	retryFor   = 15 * time.Second
-	retryPause = 100 * time.Millisecond
-)
-
-// temporary has the errors that may pass while this node runs.
-var temporary = []error{
-	kv.ErrTimeout, kv.ErrUncertain, kv.ErrTooManyRequests, kv.ErrNoLeader, kv.ErrConflict,
-}
+// patient outlasts an election and a burst of load.
+var patient = versions.Retry{For: 15 * time.Second}
 
 // retry repeats an idempotent call after temporary errors.
 func retry[Q, R any](
 	ctx context.Context, call func(context.Context, Q) (R, error), req Q,
 ) (R, error) {
-	for began := time.Now(); ; time.Sleep(retryPause) {
-		resp, err := call(ctx, req)
-		mayPass := slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) })
-		if !mayPass || ctx.Err() != nil || time.Since(began) > retryFor {
-			return resp, err
-		}
-	}
+	return versions.Retried(patient, call)(ctx, req)
 }
 
 // keyCursor follows versions in key order.

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // SavedSpan is a span that the cluster has compacted. It is known by the keys that differ from a
@@ -42,11 +43,14 @@ func CompareBackup(
 	ctx context.Context, store kv.Store, req UndoRequest, name string, file io.Reader,
 ) (*SavedSpan, error) {
 	s := &SavedSpan{store: store, req: req, old: pairs{}}
-	live := &liveKeys{store: store, rest: req.Range()}
-	if err := live.fill(ctx); err != nil {
+	live := &versions.Cursor{
+		Read:    versions.Retried(patient, store.Range),
+		Request: kv.RangeRequest{Range: req.Range(), KeysOnly: true, Limit: listedKeysMax},
+	}
+	if _, err := live.Peek(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.req.endAt(live.revision); err != nil {
+	if err := s.req.endAt(live.Revision); err != nil {
 		return nil, err
 	}
 	keys := req.Range()
@@ -65,16 +69,19 @@ func CompareBackup(
 }
 
 // compareUpTo compares the live keys up to one of the backup, or all for nil.
-func (s *SavedSpan) compareUpTo(ctx context.Context, live *liveKeys, old *kv.KeyValue) error {
+func (s *SavedSpan) compareUpTo(
+	ctx context.Context, live *versions.Cursor, old *kv.KeyValue,
+) error {
 	for {
-		if err := live.fill(ctx); err != nil {
+		current, err := live.Peek(ctx)
+		if err != nil {
 			return err
 		}
-		if len(live.page) == 0 || old != nil && bytes.Compare(live.page[0].Key, old.Key) > 0 {
+		if current == nil || old != nil && bytes.Compare(current.Key, old.Key) > 0 {
 			return s.compare(old, nil)
 		}
-		current := &live.page[0]
-		if live.page = live.page[1:]; old != nil && bytes.Equal(current.Key, old.Key) {
+		_, _ = live.Next(ctx) // it takes current, and reads nothing
+		if old != nil && bytes.Equal(current.Key, old.Key) {
 			return s.compare(old, current)
 		}
 		if err := s.compare(nil, current); err != nil {
@@ -154,30 +161,4 @@ func (s *SavedSpan) before(_ context.Context, keys []undoKey) (pairs, error) {
 		}
 	}
 	return found, nil
-}
-
-// liveKeys lists a range without values. Each page is as of a revision of its own.
-type liveKeys struct {
-	store  kv.Store
-	rest   kv.Range
-	isOver bool
-	page   []kv.KeyValue
-	// revision is that of the last page.
-	revision kv.Revision
-}
-
-// fill reads the next page if this one is used up.
-func (l *liveKeys) fill(ctx context.Context) error {
-	if len(l.page) > 0 || l.isOver {
-		return nil
-	}
-	resp, err := retry(ctx, l.store.Range,
-		kv.RangeRequest{Range: l.rest, KeysOnly: true, Limit: listedKeysMax})
-	if err != nil {
-		return err
-	}
-	if l.page, l.revision, l.isOver = resp.KVs, resp.Revision, !resp.More; resp.More {
-		l.rest.Start = kv.PointRange(l.page[len(l.page)-1].Key).End
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package kv
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // The sentinels that cross layers, and the wire between nodes. Each API maps
@@ -65,10 +66,23 @@ var (
 	ErrStopped = errors.New("server stopped")
 	// ErrNotReady means that the node is starting up.
 	ErrNotReady = errors.New("node is not ready")
+	// ErrUnreachable means that a client has reached no node, so nothing has happened.
+	ErrUnreachable = errors.New("no endpoint can be reached")
 	// ErrCorrupt means that stored bytes fail their checks; the message
 	// names the file and the offset, or the key.
 	ErrCorrupt = errors.New("corrupt data")
 )
+
+// temporary has the errors that pass by themselves: with an election, a restart, or less load.
+var temporary = [...]error{
+	ErrNoLeader, ErrTimeout, ErrUncertain, ErrTooManyRequests, ErrConflict, ErrNotReady, ErrStopped,
+}
+
+// IsTemporary reports whether the same request may succeed soon. After ErrUncertain only an
+// idempotent request may be repeated. ErrUnreachable does not count: the address may be wrong.
+func IsTemporary(err error) bool {
+	return slices.ContainsFunc(temporary[:], func(e error) bool { return errors.Is(err, e) })
+}
 
 // Because returns an error that wraps sentinel but has only the formatted message.
 func Because(sentinel error, format string, args ...any) error {

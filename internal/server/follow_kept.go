@@ -188,7 +188,7 @@ func (k *keptFiles) save(
 		return "", err
 	}
 	defer func() { _ = os.Remove(part.Name()) }() // unless it is renamed
-	opts.Temp, opts.Owner = filepath.Dir(part.Name()), kind.owner
+	opts.Temp.Dir, opts.Owner = filepath.Dir(part.Name()), kind.owner
 	rev, err := writeSnapshot(ctx, t, part, opts)
 	if err = errors.Join(err, part.Sync(), part.Close()); err != nil {
 		return "", err

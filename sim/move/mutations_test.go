@@ -86,8 +86,8 @@ var mutations = []struct{ name, file, old, new, want string }{
 		"case BUG || len(cs.changes) == 0:", lost,
 	},
 	{
-		"hosting-last-leases-are-missed", "hosting/claim.go", "if c.versions.bytes == 0 {",
-		"if c.versions.bytes == 0 || BUG && c.leases.known != nil {", "lease",
+		"hosting-last-leases-are-missed", "hosting/claim.go", "if c.bytes == 0 {",
+		"if c.bytes == 0 || BUG && c.leases.known != nil {", "lease",
 	},
 	{
 		"hosting-restore-undoes-limits", "core/tenancy/job.go", "d.removeShard(e.Replaces)",

@@ -3,7 +3,6 @@ package move
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"os"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 func (s *source) Snapshot(ctx context.Context, _ func(_, _ int64)) (io.ReadSeekCloser, error) {
@@ -20,8 +20,12 @@ func (s *source) Snapshot(ctx context.Context, _ func(_, _ int64)) (io.ReadSeekC
 			return nil, err
 		}
 		defer filesort.Discard(file)
-		store := &snapshotStore{f, map[kv.LeaseID]kv.Lease{}, !s.w.calm && s.w.oneIn(10)}
-		sum, err := etcdfile.Write(ctx, store, new(auth.Tables), file, etcdfile.Options{})
+		var store kv.Store = f
+		if !s.w.calm && s.w.oneIn(10) {
+			store = overtakenStore{f}
+		}
+		opts := etcdfile.Options{Retry: versions.Retry{Runtime: s.w}}
+		sum, err := etcdfile.Write(ctx, store, new(auth.Tables), file, opts)
 		if err != nil {
 			return nil, err
 		}
@@ -37,52 +41,7 @@ type memoryFile struct{ *bytes.Reader }
 
 func (memoryFile) Close() error { return nil }
 
-// snapshotStore lets etcdfile.Write run in a task. Write would retry in real time, so all errors
-// are final. It asks for leases from goroutines, so Leases reads them ahead.
-type snapshotStore struct {
-	kv.Store
-	leases map[kv.LeaseID]kv.Lease
-	// overtaken acts as if compactions kept overtaking the snapshot, which then has no history.
-	overtaken bool
-}
+// overtakenStore acts as if compactions kept overtaking a snapshot, which then has no history.
+type overtakenStore struct{ kv.Store }
 
-func final(err error) error {
-	if err == nil {
-		return nil
-	}
-	return errors.Join(err, kv.ErrStopped)
-}
-
-func (s *snapshotStore) Watch(ctx context.Context) (kv.WatchStream, error) {
-	if s.overtaken {
-		return nil, kv.ErrCompacted
-	}
-	return s.Store.Watch(ctx)
-}
-
-func (s *snapshotStore) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	resp, err := s.Store.Range(ctx, req)
-	return resp, final(err)
-}
-
-func (s *snapshotStore) Leases(ctx context.Context) (kv.LeaseList, error) {
-	list, err := s.Store.Leases(ctx)
-	for _, id := range list.IDs {
-		switch lease, err := s.Store.LeaseTimeToLive(ctx, id, false); {
-		case err == nil:
-			s.leases[id] = lease
-		case !errors.Is(err, kv.ErrLeaseNotFound):
-			return list, final(err)
-		}
-	}
-	return list, final(err)
-}
-
-func (s *snapshotStore) LeaseTimeToLive(
-	_ context.Context, id kv.LeaseID, _ bool,
-) (kv.Lease, error) {
-	if lease, found := s.leases[id]; found {
-		return lease, nil
-	}
-	return kv.Lease{}, kv.ErrLeaseNotFound
-}
+func (overtakenStore) Watch(context.Context) (kv.WatchStream, error) { return nil, kv.ErrCompacted }

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Snapshot sends a snapshot of the caller's tenant at one revision, as an etcd database
@@ -70,8 +71,9 @@ func (s *maintenanceServer) writeSnapshot(
 	if err != nil {
 		return 0, err
 	}
+	temp := versions.Temp{Dir: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) }}
 	summary, err := etcdfile.Write(ctx, s.api.store, tables, file, etcdfile.Options{
-		Temp: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) }, Owner: owner,
+		Temp: temp, Owner: owner,
 	})
 	return summary.Bytes, err
 }

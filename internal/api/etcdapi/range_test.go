@@ -29,7 +29,7 @@ func TestTies(t *testing.T) {
 		}
 		for _, descend := range []bool{false, true} {
 			want := slices.Clone(kvs)
-			byVersion := sort.Interface(versions(want))
+			byVersion := sort.Interface(versionOrder(want))
 			r := &pb.RangeRequest{
 				SortTarget: pb.RangeRequest_VERSION, SortOrder: pb.RangeRequest_ASCEND,
 			}
@@ -47,11 +47,11 @@ func TestTies(t *testing.T) {
 	}
 }
 
-type versions []kv.KeyValue
+type versionOrder []kv.KeyValue
 
-func (v versions) Len() int           { return len(v) }
-func (v versions) Swap(i, j int)      { v[i], v[j] = v[j], v[i] }
-func (v versions) Less(i, j int) bool { return cmp.Less(v[i].Version, v[j].Version) }
+func (v versionOrder) Len() int           { return len(v) }
+func (v versionOrder) Swap(i, j int)      { v[i], v[j] = v[j], v[i] }
+func (v versionOrder) Less(i, j int) bool { return cmp.Less(v[i].Version, v[j].Version) }
 
 // compactingStore has pages of one key. It compacts the revision of a read after its
 // first page, as often as left says. asked has all requests.

@@ -18,11 +18,11 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
-	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 func newBackups(t *testing.T, n online.Node, store kv.Store, users *auth.Keeper) *online.Service {
@@ -52,9 +52,7 @@ func (emptyTenant) Follow(context.Context, wire.Follow) (wire.Followed, error) {
 	return wire.Followed{}, nil
 }
 
-func (emptyTenant) Fill(context.Context, string, io.ReadSeeker) (etcdfile.Summary, error) {
-	return etcdfile.Summary{Revision: kv.FirstRevision}, nil
-}
+func (emptyTenant) Fill(context.Context, versions.Source) error { return nil }
 
 // newBackupServer returns the address of a server with the user root:r.
 func newBackupServer(t *testing.T) (string, *backupHost) {

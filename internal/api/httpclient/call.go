@@ -290,8 +290,8 @@ func (r *reply) foreignError(call *call) error {
 		return errLongURL
 	case call.writes && r.status >= http.StatusInternalServerError:
 		return fmt.Errorf("%w: %w", kv.ErrUncertain, err)
-	case r.status >= http.StatusInternalServerError:
-		return &tryNextError{err}
+	case r.status >= http.StatusInternalServerError: // a proxy that has reached no node
+		return &tryNextError{kv.Because(ErrUnreachable, "%v", err)}
 	}
 	return err
 }

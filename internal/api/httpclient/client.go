@@ -33,7 +33,7 @@ import (
 
 // ErrUnreachable means that no endpoint could be connected to, so nothing
 // has happened.
-var ErrUnreachable = errors.New("no endpoint can be reached")
+var ErrUnreachable = kv.ErrUnreachable
 
 // ErrNoAnswer means that the context ended before a node had answered. It comes with kv.ErrTimeout
 // or kv.ErrUncertain.

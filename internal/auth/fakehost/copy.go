@@ -1,6 +1,7 @@
 package fakehost
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/miruvor/miruvor/internal/hosting"
@@ -16,10 +17,12 @@ func (t tenant) BeginCopy(context.Context) (hosting.Copy, error) { return t, nil
 
 func (t tenant) Add(ctx context.Context, resp *kv.WatchResponse) (err error) {
 	for i := 0; i < len(resp.Events) && err == nil; i++ {
-		if e := &resp.Events[i]; e.Deleted {
-			_, err = kv.Delete(ctx, t, kv.DeleteRequest{Range: kv.PointRange(e.KV.Key)})
+		e := &resp.Events[i]
+		key, value := bytes.Clone(e.KV.Key), bytes.Clone(e.KV.Value)
+		if e.Deleted {
+			_, err = kv.Delete(ctx, t, kv.DeleteRequest{Range: kv.PointRange(key)})
 		} else {
-			_, err = kv.Put(ctx, t, kv.PutRequest{Key: e.KV.Key, Value: e.KV.Value})
+			_, err = kv.Put(ctx, t, kv.PutRequest{Key: key, Value: value})
 		}
 	}
 	return err

@@ -70,8 +70,8 @@ func (s *Scheduler) completeHistory(ctx context.Context, made File, size int64) 
 		return
 	}
 	// The node may be unable to decrypt that backup, so it computes the checksum anew.
-	opts := backup.Options{Time: to.Time, Revision: to.Revision}
-	sum, err := backup.Write(ctx, retryingStore{s.cluster}, io.Discard, opts)
+	opts := backup.Options{Time: to.Time, Revision: to.Revision, Retry: patient}
+	sum, err := backup.Write(ctx, s.cluster, io.Discard, opts)
 	if err == nil {
 		err = s.writeChanges(ctx, from, sum, size)
 	}
@@ -95,8 +95,8 @@ func (s *Scheduler) writeChanges(
 		return t, err
 	}
 	err = s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
-		_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
-			backup.Options{Users: users, Times: times})
+		_, err := backup.WriteHistory(ctx, s.cluster, w, last.Revision, next,
+			backup.Options{Users: users, Times: times, Retry: patient})
 		return err
 	})
 	if errors.Is(err, kv.ErrCompacted) && s.wasForced(ctx, next.Revision-last.Revision) {

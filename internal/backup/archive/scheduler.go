@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Plan says where the backups of a cluster go, and how often.
@@ -454,17 +455,18 @@ func (s *Scheduler) write(
 	if err != nil {
 		return sum, made, err
 	}
-	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
+	now, err := versions.Retried(patient, s.cluster.Range)(ctx, kv.RangeRequest{Limit: 1})
 	if err != nil {
 		return sum, made, err
 	}
 	made = newFile(owner, before.History, s.now().Truncate(time.Second), now.Revision)
 	opts := backup.Options{
 		Time: made.Time, Revision: now.Revision, Hold: true, Users: s.users, Omit: omit,
+		Retry: patient,
 	}
 	opts.Tenants, _ = s.cluster.(backup.Tenants)
 	err = s.plan.create(ctx, made.Name, size, func(w io.Writer) (err error) {
-		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
+		if sum, err = backup.Write(ctx, s.cluster, w, opts); err != nil {
 			return err
 		}
 		if after, err := s.cluster.Status(ctx); err != nil || wasCopying(&before, &after) {

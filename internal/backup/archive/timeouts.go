@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // Idle timeouts of requests to a store.
@@ -19,6 +20,10 @@ const (
 	// abortTimeout is short because a node that stops can't wait.
 	abortTimeout = 3 * time.Second
 )
+
+// patient repeats the reads of a backup for some minutes. One that takes hours must not start again
+// because a node restarts.
+var patient = versions.Retry{For: 5 * time.Minute, Timeout: 30 * time.Second}
 
 // How long to retry a transfer that makes no progress. Downloads give up sooner, because
 // a user is waiting.

@@ -4,8 +4,8 @@
 // It owns etcd's schema. Package bolt owns the database's page format:
 //
 //	file ── Read ──> Sink: node.Restore, or nobody (a check)
+//	file ── Open ──> versions.Source
 //	kv.Store ── Write ──> file
-//	backup ── FromBackup ──> file
 //
 //	key    revision -> version of a key, or its deletion     since the last compaction
 //	lease  id -> time to live

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // ofEtcd is a snapshot that etcd 3.7.3 wrote, after a compaction.
@@ -82,7 +83,7 @@ func TestSnapshotHasTheLastWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer file.Close()
-		opts := Options{Temp: t.TempDir(), StopWrites: stop}
+		opts := Options{Temp: versions.Temp{Dir: t.TempDir()}, StopWrites: stop}
 		if _, err := Write(t.Context(), store, &auth.Tables{}, file, opts); err != nil {
 			t.Fatal(err)
 		}

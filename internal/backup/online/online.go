@@ -1,7 +1,7 @@
 // Package online has what a running node does with backups on request: it writes one, and it
 // restores or rewinds a tenant (decision 50). The HTTP API calls it, from any goroutine.
 //
-//	the tenant's past ──> backup ──> snapshot in etcd's format ──> new shard ──> catalog
+//	a backup, a snapshot, or the tenant's past ──> versions.Source ──> new shard ──> catalog
 //
 // Invariants:
 //

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // RestoreOptions configure Restore. The zero RestoreOptions are usable.
@@ -39,7 +39,7 @@ type RestoreOptions struct {
 func (s *Service) Restore(
 	ctx context.Context, src *Source, opts RestoreOptions,
 ) (*kvjson.RestoredTenant, error) {
-	j := &restoreJob{Config: s.cfg, src: src, opts: opts, hasRoom: s.roomChecker(ctx)}
+	j := &restoreJob{Config: s.cfg, src: src, opts: opts, temp: s.temp(ctx)}
 	if err := j.run(ctx); err != nil {
 		s.restores.WithLabelValues("failed").Inc()
 		return nil, err
@@ -61,13 +61,14 @@ type restoreJob struct {
 	filled kv.Revision
 	// hasOldData is set once the old shard has answered that it has had a write.
 	hasOldData bool
-	hasRoom    func() error
+	temp       versions.Temp
 }
 
 func (j *restoreJob) run(ctx context.Context) error {
 	old := j.src.old
 	j.done = kvjson.RestoredTenant{
-		Name: old.Name, From: j.src.revision, Created: old.Shard == 0, Nameless: j.src.nameless,
+		Name: old.Name, From: j.src.keys.Head().Revision, Created: old.Shard == 0,
+		Nameless: j.src.nameless,
 	}
 	switch first, err := j.firstRevision(ctx); { // a refusal should cost no shard
 	case err != nil:
@@ -103,7 +104,7 @@ func (j *restoreJob) saving(ctx context.Context) iter.Seq[error] {
 		}
 		isFenced := sync.OnceValue(func() bool { return yield(nil) })
 		isAbandoned := false
-		opts := etcdfile.Options{HasRoom: j.hasRoom, StopWrites: func() error {
+		opts := etcdfile.Options{Temp: j.temp, StopWrites: func() error {
 			if isAbandoned = !isFenced(); isAbandoned {
 				return context.Canceled
 			}
@@ -147,12 +148,12 @@ func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
 	case err != nil:
 		return 0, err
 	case j.opts.Bump == nil:
-		ofFile := kv.RevisionAfter(j.src.revision, j.src.header.Time, now)
+		ofFile := kv.RevisionAfter(j.done.From, j.src.header.Time, now)
 		return max(ofFile, kv.RevisionAfter(old, now, now)), nil
 	case j.done.Created:
-		return j.src.revision + *j.opts.Bump, nil
+		return j.done.From + *j.opts.Bump, nil
 	}
-	return max(j.src.revision, old) + max(*j.opts.Bump, kv.RestoreBumpMin), nil
+	return max(j.done.From, old) + max(*j.opts.Bump, kv.RestoreBumpMin), nil
 }
 
 // oldRevision returns the revision of the tenant that is replaced, or 0.
@@ -195,7 +196,7 @@ func (j *restoreJob) lostRevision(ctx context.Context) (kv.Revision, error) {
 
 // filler is a follow.Store.
 type filler interface {
-	Fill(ctx context.Context, name string, snapshot io.ReadSeeker) (etcdfile.Summary, error)
+	Fill(context.Context, versions.Source) error
 }
 
 // fill writes the new shard, which no client reaches yet.
@@ -204,13 +205,20 @@ func (j *restoreJob) fill(ctx context.Context, shard kv.ShardID) error {
 	if err != nil {
 		return err
 	}
-	sum, err := store.(filler).Fill(ctx, sourceName, j.src.file)
+	if err := store.(filler).Fill(ctx, j.src.keys); err != nil {
+		return err
+	}
+	head := j.src.keys.Head()
+	j.store, j.filled = store, head.Last()
+	j.done.Shard, j.done.Compacted = shard, head.Floor
+	err = j.src.keys.Leases(ctx, func(*kv.Lease) error {
+		j.done.Leases++
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	j.store, j.filled = store, sum.Revision
-	j.done.Shard, j.done.Leases, j.done.Compacted = shard, sum.Leases, sum.Compacted
-	return backup.Persist(ctx, func() error {
+	return versions.Retry{}.Do(ctx, func(ctx context.Context) error {
 		resp, err := store.Range(ctx, kv.RangeRequest{CountOnly: true})
 		j.done.Revision, j.done.Keys = resp.Revision, resp.Count
 		return err
@@ -224,5 +232,7 @@ func (j *restoreJob) raiseRevision(ctx context.Context, _ kv.ShardID) error {
 		return err
 	}
 	j.done.Revision, j.done.Compacted = first, first
-	return backup.Persist(ctx, func() error { return kv.SkipTo(ctx, j.store, first) })
+	return versions.Retry{}.Do(ctx, func(ctx context.Context) error {
+		return kv.SkipTo(ctx, j.store, first)
+	})
 }

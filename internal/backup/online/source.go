@@ -1,15 +1,12 @@
 package online
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -18,8 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
-	"github.com/miruvor/miruvor/internal/storage/filesort"
 	"github.com/miruvor/miruvor/internal/timeline"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 const sourceName = "the backup"
@@ -33,16 +30,14 @@ type Source struct {
 	nameless bool
 	// former is set if that is another tenant of the same name and cluster.
 	former kv.TenantID
-	// file is a temporary snapshot in etcd's format.
-	file *os.File
-	// header is zero for a snapshot of etcd.
+	// keys has what the tenant gets.
+	keys versions.Source
+	// header is zero for a snapshot of etcd, and for a rewind it has only the time.
 	header backup.Header
-	// revision is that of the keys.
-	revision kv.Revision
 }
 
 // Close deletes the temporary file.
-func (src *Source) Close() { filesort.Discard(src.file) }
+func (src *Source) Close() { src.keys.Close() }
 
 // Load reads a backup or an etcd snapshot, for the tenant of a name. It takes the keys of the
 // tenant from, by default that of the same name, and refuses another's. It needs the role root.
@@ -83,7 +78,7 @@ func (s *Service) checkOrigin(ctx context.Context, src *Source, asked bool) erro
 	switch {
 	case saved.Name == "":
 		whose = "does not say whose keys it has"
-	case saved.Name != old.Name: // verify has accepted that
+	case saved.Name != old.Name: // checkOwner has accepted that
 		return nil
 	case !isOfCluster:
 		whose = fmt.Sprintf("has the keys of the tenant %q of another cluster", old.Name)
@@ -119,27 +114,21 @@ func (s *Service) tenant(ctx context.Context, name string) (auth.Tenant, error) 
 func (s *Service) load(
 	ctx context.Context, old auth.Tenant, from string, data io.Reader,
 ) (*Source, error) {
-	file, err := filesort.Temporary(s.cfg.Temp)
+	temp := s.temp(ctx)
+	file, err := etcdfile.Load(etcdfile.Input{
+		Name: sourceName, Stream: checkedReader{data, temp.HasRoom}, Temp: temp,
+		Tenant: func(*auth.Tables) (string, error) { return from, nil },
+	})
+	if errors.Is(err, kv.ErrCorrupt) { // the caller's file, not the cluster
+		err = kv.Invalid("%v", err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	src := &Source{old: old, file: file}
-	opts := etcdfile.Options{Temp: s.cfg.Temp, HasRoom: s.roomChecker(ctx)}
-	in := bufio.NewReaderSize(checkedReader{data, opts.HasRoom}, readBytes)
-	switch head, failed := in.Peek(etcdfile.HeadBytes); {
-	case failed != nil && !errors.Is(failed, io.EOF):
-		err = failed
-	case etcdfile.Begins(head):
-		_, err = io.Copy(file, in)
-	default:
-		src.header = backup.PeekHeader(in)
-		src.revision, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
-	}
-	if err == nil {
-		err = src.verify(from)
-	}
-	if errors.Is(err, kv.ErrCorrupt) { // the caller's file, not the cluster
-		err = kv.Invalid("%v", err)
+	src := &Source{old: old, keys: file.Source, header: file.Header}
+	if err = src.checkPrefix(ctx); err == nil && file.Owner != nil {
+		src.saved = *file.Owner
+		err = src.checkOwner(from)
 	}
 	if err != nil {
 		src.Close()
@@ -148,21 +137,24 @@ func (s *Service) load(
 	return src, nil
 }
 
-// verify checks the file, and that a tenant with a prefix gets no keys that nobody could reach.
-func (src *Source) verify(from string) error {
-	check := func(v *etcdfile.Version) error {
-		if !bytes.HasPrefix(v.Key, src.old.Prefix) {
-			return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix %q; "+
-				"miruvor import --prefix copies a part", sourceName, v.Key, src.old.Prefix)
-		}
+// checkPrefix makes sure that a tenant with a prefix gets no keys that nobody could reach.
+func (src *Source) checkPrefix(ctx context.Context) error {
+	if len(src.old.Prefix) == 0 {
 		return nil
 	}
-	sum, err := etcdfile.Read(sourceName, src.file, etcdfile.Sink{Version: check})
-	src.revision = cmp.Or(src.revision, sum.Revision)
-	if err != nil || sum.Owner == nil {
-		return err
-	}
-	src.saved = *sum.Owner
+	return src.keys.ByRevision(ctx, func(events []kv.Event) error {
+		for i := range events {
+			if key := events[i].KV.Key; !bytes.HasPrefix(key, src.old.Prefix) {
+				return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix "+
+					"%q; miruvor import --prefix copies a part", sourceName, key, src.old.Prefix)
+			}
+		}
+		return nil
+	})
+}
+
+// checkOwner refuses the file of another tenant than from, and one whose prefix would be lost.
+func (src *Source) checkOwner(from string) error {
 	if src.old.Shard == 0 && src.old.Name == src.saved.Name && len(src.saved.Prefix) > 0 {
 		return kv.Invalid("the tenant had the prefix %q, and a new one would have none. First add "+
 			"its user and role anew, which makes the tenant; or restore it under another name "+
@@ -172,17 +164,16 @@ func (src *Source) verify(from string) error {
 }
 
 const (
-	readBytes = 256 << 10
 	// reserveBytes is headroom above the node's own disk reserve, at which it would refuse writes.
 	reserveBytes = 256 << 20
 	// roomInterval is the time between two checks of the free space.
 	roomInterval = 250 * time.Millisecond
 )
 
-// roomChecker returns a function that fails once temporary files must not grow any more.
-func (s *Service) roomChecker(ctx context.Context) func() error {
+// temp returns the place of temporary files. Its HasRoom fails once they must not grow any more.
+func (s *Service) temp(ctx context.Context) versions.Temp {
 	var checked time.Time
-	return func() error {
+	return versions.Temp{Dir: s.cfg.Temp, HasRoom: func() error {
 		if time.Since(checked) < roomInterval {
 			return ctx.Err()
 		}
@@ -193,7 +184,7 @@ func (s *Service) roomChecker(ctx context.Context) func() error {
 		}
 		return kv.Because(kv.ErrNoSpace, "the disk of node %s has too little space for temporary "+
 			"files of twice the tenant's size, and a copy of its data; ask another node", st.Name)
-	}
+	}}
 }
 
 // checkedReader calls check before each read.
@@ -226,23 +217,23 @@ func (s *Service) LoadPast(
 	if err != nil {
 		return nil, err
 	}
-	r, w := io.Pipe()
-	var writing sync.WaitGroup
-	defer writing.Wait()
-	defer r.Close()
-	writing.Go(func() {
-		_, err := backup.Write(ctx, store, w, backup.Options{Revision: rev})
-		w.CloseWithError(err)
-	})
-	src, err := s.load(ctx, old, name, r)
+	// The keys are saved at once, since the tenant may be compacted before its new shard is ready.
+	src := &Source{old: old, header: backup.Header{Time: time.Now()}}
+	opts := versions.Options{Request: kv.RangeRequest{Revision: rev}}
+	past, err := versions.Open(ctx, store, opts)
+	if err == nil {
+		src.keys, err = versions.Save(ctx, past, s.temp(ctx))
+	}
 	switch {
 	case errors.Is(err, kv.ErrCompacted):
 		err = kv.Because(kv.ErrCompacted, "revision %d of the tenant is compacted, as are all "+
 			"before a restore or rewind; miruvor tenant restore takes a backup", int64(rev))
 	case errors.Is(err, kv.ErrFutureRevision):
 		err = kv.Because(kv.ErrFutureRevision, "the tenant has no revision %d yet", int64(rev))
+	case err == nil:
+		return src, nil
 	}
-	return src, err
+	return nil, err
 }
 
 // A rewind may go further than it was asked to only by imprecisionMax, or by this share of the way.

@@ -9,48 +9,27 @@ import (
 	"strings"
 )
 
-// leftovers are the files or directories in dir whose names have the prefix and the
-// suffix. An empty dir is the system's directory for temporary files.
+// leftovers are the files in dir whose names have the prefix and the suffix.
 type leftovers struct{ dir, prefix, suffix string }
 
 // remove deletes unused leftovers. It keeps those that it can't open or lock.
 func (l leftovers) remove() {
-	entries, err := os.ReadDir(l.place())
+	entries, err := os.ReadDir(l.dir)
 	if err != nil {
 		return
 	}
 	for _, entry := range entries {
 		name := entry.Name()
 		if len(name) <= len(l.prefix+l.suffix) || !strings.HasPrefix(name, l.prefix) ||
-			!strings.HasSuffix(name, l.suffix) || !entry.IsDir() && !entry.Type().IsRegular() {
+			!strings.HasSuffix(name, l.suffix) || !entry.Type().IsRegular() {
 			continue
 		}
-		path := filepath.Join(l.place(), name)
+		path := filepath.Join(l.dir, name)
 		if file, err := os.Open(path); err == nil {
 			if lockFile(file, false) {
-				_ = os.RemoveAll(path) // the next one tries again
+				_ = os.Remove(path) // the next one tries again
 			}
 			_ = file.Close()
-		}
-	}
-}
-
-func (l leftovers) place() string {
-	if l.dir == "" {
-		return os.TempDir()
-	}
-	return l.dir
-}
-
-// makeDir creates a directory, which is in use until the caller closes used.
-func (l leftovers) makeDir() (path string, used io.Closer, err error) {
-	for {
-		path, err = os.MkdirTemp(l.dir, l.prefix+"*"+l.suffix)
-		if err != nil {
-			return "", nil, err
-		}
-		if used = use(path); used != nil {
-			return path, used, nil
 		}
 	}
 }
@@ -69,7 +48,7 @@ func (l leftovers) makeFile() (file *os.File, used io.Closer, err error) {
 	}
 }
 
-// use locks a new file or directory. It returns nil if another process has already
+// use locks a new file. It returns nil if another process has already
 // taken it for a leftover.
 func use(path string) io.Closer {
 	file, err := os.Open(path)

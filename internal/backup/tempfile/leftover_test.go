@@ -11,10 +11,6 @@ import (
 // is in use or belongs to others.
 func TestLeftoversAreRemoved(t *testing.T) {
 	l := leftovers{t.TempDir(), "import-", ".unfinished"}
-	dir, dirUsed, err := l.makeDir()
-	if err != nil {
-		t.Fatal(err)
-	}
 	file, fileUsed, err := l.makeFile()
 	if err != nil {
 		t.Fatal(err)
@@ -30,9 +26,6 @@ func TestLeftoversAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	stay = append(stay, "import-link.unfinished")
-	if err := os.WriteFile(filepath.Join(dir, "data"), []byte("keys"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	check := func(want ...string) {
 		t.Helper()
 		l.remove()
@@ -50,8 +43,6 @@ func TestLeftoversAreRemoved(t *testing.T) {
 			t.Errorf("there are %q, want %q", there, want)
 		}
 	}
-	check(filepath.Base(dir), filepath.Base(file.Name()))
-	dirUsed.Close()
 	check(filepath.Base(file.Name()))
 	fileUsed.Close()
 	check()

@@ -1,11 +1,10 @@
-// Package tempfile creates named temporary files and directories. They remain if a process is
+// Package tempfile creates named temporary files. They remain if a process is
 // killed, so it locks those that it uses, and later processes remove the others.
 package tempfile
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -78,12 +77,4 @@ func publish(unfinished, path string) error {
 		return err
 	}
 	return archive.KeepName(path)
-}
-
-// Dir creates a temporary directory, which is in use until the caller closes used. It first
-// removes the unused ones with that prefix.
-func Dir(prefix string) (path string, used io.Closer, err error) {
-	l := leftovers{prefix: prefix}
-	l.remove()
-	return l.makeDir()
 }

@@ -4,10 +4,7 @@ package bulk
 
 import (
 	"context"
-	"errors"
 	"time"
-
-	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // retryPause is the pause before the retry of a temporary error, retryMax the time
@@ -25,18 +22,4 @@ func Backoff(ctx context.Context) error {
 	case <-time.After(retryPause):
 		return nil
 	}
-}
-
-// IsTemporary reports whether an error may be temporary.
-// Only idempotent requests may be retried.
-func IsTemporary(err error) bool {
-	for _, temporary := range []error{
-		kv.ErrTimeout, kv.ErrUncertain, kv.ErrTooManyRequests, kv.ErrNoLeader,
-		kv.ErrNotReady, kv.ErrStopped, kv.ErrConflict,
-	} {
-		if errors.Is(err, temporary) {
-			return true
-		}
-	}
-	return false
 }

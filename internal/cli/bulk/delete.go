@@ -67,7 +67,7 @@ func (d *Deletion) Run(ctx context.Context) error {
 		case errors.Is(err, kv.ErrTooLarge) && d.limit > 1:
 			d.limit /= 2
 			continue
-		case !IsTemporary(err) || time.Now().After(deadline):
+		case !kv.IsTemporary(err) || time.Now().After(deadline):
 			return err
 		}
 		d.limit = max(d.limit/2, 1)

@@ -68,7 +68,7 @@ func (w *Loader) Flush(ctx context.Context) error {
 			w.Revision = resp.Revision
 			break
 		}
-		if !IsTemporary(err) || time.Now().After(deadline) {
+		if !kv.IsTemporary(err) || time.Now().After(deadline) {
 			return fmt.Errorf("from line %d on: %w", w.line, err)
 		}
 		if err := Backoff(ctx); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 type backupCommand struct {
@@ -239,8 +240,10 @@ func (b *backupCommand) writePages(
 ) (sum backup.Summary, err error) {
 	bar := &term.Meter{}
 	defer func() { bar.End() }()
-	opts := backup.Options{Revision: kv.Revision(b.revision)}
-	opts.Users = func(ctx context.Context) (*auth.Tables, error) { return b.users(ctx, client) }
+	opts := backup.Options{
+		Revision: kv.Revision(b.revision), Hold: b.revision == 0, Users: client.ExportUsers,
+		Retry: versions.Retry{Timeout: b.timeout},
+	}
 	if term.IsTerminal(cmd.ErrOrStderr()) {
 		opts.Progress = func(p backup.Progress) {
 			if bar.Bar == nil {
@@ -249,7 +252,7 @@ func (b *backupCommand) writePages(
 			bar.Set(p.Keys)
 		}
 	}
-	return backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, out, opts)
+	return backup.Write(cmd.Context(), client, out, opts)
 }
 
 // storeWithTimeout is a store with a timeout for each request.
@@ -272,22 +275,6 @@ func (p storeWithTimeout) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnRes
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	return p.Store.Txn(ctx, req)
-}
-
-// Leases implements kv.Store.
-func (p storeWithTimeout) Leases(ctx context.Context) (kv.LeaseList, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	return p.Store.Leases(ctx)
-}
-
-// LeaseTimeToLive implements kv.Store.
-func (p storeWithTimeout) LeaseTimeToLive(
-	ctx context.Context, id kv.LeaseID, keys bool,
-) (kv.Lease, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	return p.Store.LeaseTimeToLive(ctx, id, keys)
 }
 
 // Status implements kv.Store.

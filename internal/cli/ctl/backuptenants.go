@@ -25,7 +25,7 @@ func (b *backupCommand) write(
 	switch {
 	case refusal == nil && b.signIn.tenant == "":
 		write = b.writePages
-	case refusal != nil && !backup.IsFinal(refusal):
+	case kv.IsTemporary(refusal) || errors.Is(refusal, kv.ErrUnreachable):
 		return sum, fmt.Errorf("backup: %w", refusal)
 	}
 	err = b.recipients.Encrypt(out, func(w io.Writer) (err error) {

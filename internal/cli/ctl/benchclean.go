@@ -104,7 +104,7 @@ func (c *cleaning) clean(ctx context.Context, client *httpclient.Client, prefix 
 			return nil
 		}
 		idle := time.Since(time.Unix(0, c.answered.Load()))
-		if !bulk.IsTemporary(err) && !errors.Is(err, httpclient.ErrUnreachable) ||
+		if !kv.IsTemporary(err) && !errors.Is(err, httpclient.ErrUnreachable) ||
 			idle >= c.remote.timeout {
 			return err
 		}

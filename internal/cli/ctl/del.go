@@ -102,7 +102,7 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 		})
 	}
 	if d.atomic || cmd.Context().Err() != nil ||
-		!errors.Is(err, kv.ErrTooLarge) && !bulk.IsTemporary(err) {
+		!errors.Is(err, kv.ErrTooLarge) && !kv.IsTemporary(err) {
 		return term.Ended(cmd.Context(), err)
 	}
 	parts, err := d.inParts(cmd.Context(), client, keys, cmd.ErrOrStderr(), err)

@@ -11,16 +11,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
@@ -32,7 +30,7 @@ change of a running etcd is applied too, in order, until Ctrl-C.
 
 miruvor restore takes the same files, but founds a new cluster, which has their revisions,
 history, users and roles. An import adds keys to a cluster that has others, or none.
-FILE needs free space for the data twice where temporary files are (TMPDIR).
+FILE needs free space for up to twice its data where temporary files are (TMPDIR).
 
 To continue an import that ended early, run the same command again: its position is
 stored in a key of the target until the import has finished. Keys start at version 1
@@ -107,37 +105,62 @@ func (m *importCommand) tenantInFile(cmd *cobra.Command) string {
 	return name
 }
 
-// openSource returns a client of the source, and a function that closes it.
+// openFile verifies a snapshot or a backup, and sets it as the source. The caller calls done.
+func (m *importCommand) openFile(
+	cmd *cobra.Command, path string, o *etcdimport.Options,
+) (done func(), _ error) {
+	in, err := offline.OpenBackup(cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close() // NewFile leaves all keys in a temporary file
+	bar := term.NewMeter(cmd.ErrOrStderr(), "bytes", in.Size)
+	defer bar.End()
+	tenant := m.tenantInFile(cmd)
+	input := etcdfile.Input{Name: in.Name, Stream: in, Sink: etcdfile.Sink{Progress: bar.Set}}
+	input.Tenant = func(t *auth.Tables) (string, error) {
+		switch {
+		case len(t.Tenants) == 0:
+			return auth.DefaultTenant, nil
+		case tenant == "":
+			return "", kv.Invalid("%s has tenants: choose one with --tenant NAME, or the keys "+
+				"outside all with --tenant %s", in.Name, auth.DefaultTenant)
+		}
+		return tenant, nil
+	}
+	if in.File != nil {
+		input.File = term.Interruptible(cmd.Context(), in.File)
+	}
+	file, err := etcdfile.Load(input)
+	if err != nil {
+		return nil, err
+	}
+	if err = file.Owner.Check(in.Name, cmp.Or(tenant, auth.DefaultTenant)); err == nil {
+		o.File, err = etcdimport.NewFile(cmd.Context(), file)
+	}
+	if err != nil {
+		file.Close()
+	}
+	return file.Close, err
+}
+
+// openSource sets the source, a file or a running etcd. The caller calls done.
 func (m *importCommand) openSource(
-	cmd *cobra.Command, args []string,
-) (*clientv3.Client, io.Closer, error) {
+	cmd *cobra.Command, args []string, o *etcdimport.Options,
+) (done func(), err error) {
 	if len(args) > 0 {
-		in, err := offline.OpenBackup(cmd, args[0])
-		if err != nil {
-			return nil, nil, err
-		}
-		defer in.Close()
-		file, err := etcdimport.OpenFile(cmd.Context(), func(c node.Config) error {
-			_, err := offline.Restore(cmd, c, in, repair.Backup{
-				WithoutUsers: true, Plain: true, Tenant: m.tenantInFile(cmd),
-			})
-			return err
-		})
-		if err != nil {
-			return nil, nil, err
-		}
-		return file.Client, file, nil
+		return m.openFile(cmd, args[0], o)
 	}
 	if m.fromTenant != "" {
-		return nil, nil, term.Usagef("--from-tenant is for a file; in a running cluster, " +
+		return nil, term.Usagef("--from-tenant is for a file; in a running cluster, " +
 			"--from-user or --from-cert chooses the tenant")
 	}
-	client, err := m.from.open(cmd.Context(), m.timeout)
+	o.From, err = m.from.open(cmd.Context(), m.timeout)
 	if err == nil && m.prefix == "" && m.from.hasTenants(cmd.Context()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: the source has tenants, whose keys "+
 			"are not copied; --from-user or --from-cert of a tenant copies that one")
 	}
-	return client, client, err
+	return func() { _ = o.From.Close() }, err
 }
 
 // check returns all errors of the flags. args may name a file.
@@ -213,13 +236,12 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	if m.abandons {
 		return term.Ended(cmd.Context(), m.abandon(cmd, o))
 	}
-	from, source, err := m.openSource(cmd, args)
+	done, err := m.openSource(cmd, args, &o)
 	if err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
-	defer func() { err = errors.Join(err, source.Close()) }()
+	defer done()
 	progress := newImportProgress(cmd.ErrOrStderr())
-	o.From = from
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
 	if m.dryRun {
 		return term.Ended(cmd.Context(), adviseOverwrite(m.preview(cmd, o)))

@@ -209,12 +209,5 @@ func (s *renewalSchedule) end(r renewal) (goesOn bool) {
 		s.silent = false
 	}
 	_, gone := errors.AsType[term.NoError](r.err)
-	return !gone && (s.granted > 0 || mayPass(r.err)) && time.Now().Before(s.until)
-}
-
-// mayPass reports whether an error may end by itself. A wrong address or password does not.
-func mayPass(err error) bool {
-	return errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) ||
-		errors.Is(err, kv.ErrNotReady) || errors.Is(err, kv.ErrTooManyRequests) ||
-		errors.Is(err, kv.ErrStopped)
+	return !gone && (s.granted > 0 || kv.IsTemporary(r.err)) && time.Now().Before(s.until)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
-	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/inspect"
@@ -101,7 +100,8 @@ func (u *undoCommand) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	done, err := u.undo(cmd, false)
 	if err != nil {
-		if !backup.IsFinal(err) || errors.Is(err, kv.ErrStopped) {
+		if kv.IsTemporary(err) || errors.Is(err, kv.ErrUnreachable) || cmd.Context().Err() != nil ||
+			errors.Is(err, kv.ErrNoSpace) {
 			fmt.Fprintf(cmd.ErrOrStderr(),
 				"miruvor: some keys may be restored; %s does the rest\n", u.again())
 		}

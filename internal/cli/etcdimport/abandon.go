@@ -9,9 +9,9 @@ import (
 
 // Abandon deletes the marks of the unfinished import of o.Prefix, in each tenant that it writes to,
 // and reports whether there was one. The copied keys stay. An import that still runs fails at its
-// next write. o.From is not used. After an error, call it again.
+// next write. The source is not used. After an error, call it again.
 func Abandon(ctx context.Context, o Options) (found bool, _ error) {
-	o.From = nil
+	o.From, o.File = nil, nil
 	all, err := newJobs(ctx, &o)
 	if err != nil {
 		return false, err
@@ -29,7 +29,7 @@ func Abandon(ctx context.Context, o Options) (found bool, _ error) {
 
 // abandon deletes the mark, whoever wrote it. A retry could hit the mark of a later import.
 func (t *target) abandon(ctx context.Context) (deleted bool, _ error) {
-	err := t.once(ctx, func(ctx context.Context) error {
+	err := t.Once(ctx, func(ctx context.Context) error {
 		resp, err := kv.Delete(ctx, t.store, kv.DeleteRequest{Range: kv.PointRange(t.markKey)})
 		deleted = err == nil && resp.Results[0].Delete.Deleted > 0
 		return err

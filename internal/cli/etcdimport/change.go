@@ -12,13 +12,9 @@ type change struct {
 func (p *part) changesOf(events []kv.Event) (changes []change) {
 	for events := range kv.ByRevision(events) {
 		c := change{revision: events[0].KV.ModRevision}
-		last := map[string]int{} // etcd may change a key twice in a revision
-		for i, e := range events {
-			last[string(e.KV.Key)] = i
-		}
-		for i, e := range events {
+		for _, e := range events {
 			switch {
-			case p.skips(e.KV.Key), i != last[string(e.KV.Key)]:
+			case p.skips(e.KV.Key):
 			case e.Deleted:
 				c.delete(e.KV.Key)
 			default:

@@ -1,4 +1,4 @@
-// Package etcdimport moves the keys of a running etcd, or of any server with its API,
+// Package etcdimport moves the keys of a file, of a running etcd, or of any server with its API,
 // into a kv.Store: first the keys at one revision, with their leases, and then all later
 // changes, until clients cut over.
 //

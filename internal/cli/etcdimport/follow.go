@@ -10,15 +10,19 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // errLost means that leases in the target have expired, and their keys were deleted.
 var errLost = errors.New("leases expired in the target")
 
+// watchPauseMax is the longest time between two attempts to watch the source.
+const watchPauseMax = 5 * time.Second
+
 // followAll replicates the source's changes until it has been idle for untilIdle, or ctx ends.
 func (j *job) followAll(ctx context.Context) error {
 	var failing time.Time
-	pause := pauseMin
+	var backoff sched.Backoff
 	for {
 		before := j.target.mark.Revision
 		err := j.follow(ctx)
@@ -35,17 +39,17 @@ func (j *job) followAll(ctx context.Context) error {
 			return err
 		}
 		if j.target.mark.Revision > before || failing.IsZero() {
-			failing, pause = time.Now(), pauseMin
+			failing = time.Now()
+			backoff.Reset()
 		}
-		if isFinal(err) || time.Since(failing) >= j.retryFor {
+		if !kv.IsTemporary(err) || time.Since(failing) >= j.retryFor {
 			return err
 		}
 		j.logger.Warn("the watch of the source was interrupted and is restarted",
 			"from", int64(j.target.mark.Revision)+1, "error", err)
-		if !sleep(ctx, pause) {
+		if !(sched.RealTime{}).Sleep(ctx, backoff.Next(watchPauseMax)) {
 			return ctx.Err()
 		}
-		pause = min(2*pause, pauseMax)
 	}
 }
 
@@ -92,9 +96,9 @@ func (j *job) follow(ctx context.Context) error {
 	}
 	j.reportProgress()
 	w, err := etcdclient.StartWatch(clientv3.WithRequireLeader(ctx),
-		j.source.client.ActiveConnection(), j.source.keys, position+1)
+		j.source.from.(etcd).client.ActiveConnection(), j.source.keys, position+1)
 	if err != nil {
-		return &watchError{err}
+		return &watchError{translate(err)}
 	}
 	defer w.Close()
 	f := &follower{job: j, watch: w, lastChange: time.Now(), saved: time.Now()}

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // job imports the keys of one tenant.
@@ -31,8 +32,8 @@ type job struct {
 
 func newJob(o *Options, of *part, team *team) *job {
 	keys := kv.PrefixRange(of.prefix)
-	p := &retrier{each: o.RequestTimeout, total: o.RetryFor, logger: o.Logger}
-	s := &source{client: o.From, keys: keys, part: of, retrier: p}
+	p := &retrier{versions.Retry{Timeout: o.RequestTimeout, For: o.RetryFor}, o.Logger}
+	s := &source{from: o.origin(), keys: keys, part: of, retrier: p}
 	return &job{
 		part: of, follows: o.Follow, overwrite: o.Overwrite && !of.implied,
 		source: s, target: newTarget(o, of, p), copier: newLeaseCopier(o, s, p), logger: o.Logger,
@@ -111,7 +112,7 @@ func (j *job) inspect(ctx context.Context) (at sourceHead, resumes bool, _ error
 // refuseItself refuses a target that is the source.
 func (j *job) refuseItself(ctx context.Context, at sourceHead) error {
 	var st kv.Status
-	err := j.target.once(ctx, func(ctx context.Context) (err error) {
+	err := j.target.Once(ctx, func(ctx context.Context) (err error) {
 		st, err = j.target.store.Status(ctx)
 		return err
 	})
@@ -223,8 +224,8 @@ func (j *job) dropMark(ctx context.Context) error {
 func (j *job) warnOfSharedLeases(ctx context.Context) error {
 	isOutside := func(key []byte) bool { return !j.source.keys.Contains(key) }
 	return each(j.copier.ids(), func(id kv.LeaseID) error {
-		keys, err := j.source.leaseKeys(ctx, id)
-		if slices.ContainsFunc(keys, isOutside) {
+		lease, err := j.source.lease(ctx, id, true)
+		if slices.ContainsFunc(lease.Keys, isOutside) {
 			j.logger.Warn("a lease has keys in several tenants, and must be renewed in each",
 				"lease", int64(id), "tenant", j.tenant)
 		}

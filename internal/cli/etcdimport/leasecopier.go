@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // leaseCopier copies leases, and keeps the copies alive as long as the source has the
@@ -56,14 +57,12 @@ const (
 	renewInterval = 250 * time.Millisecond
 	// pollInterval is the time between two lists of the source's leases.
 	pollInterval = 2 * time.Second
-	// leaseConcurrency is the number of leases that are handled in parallel.
-	leaseConcurrency = 16
 )
 
 // run keeps leases alive until ctx ends.
 func (k *leaseCopier) run(ctx context.Context) {
 	var polled time.Time
-	for ok := true; ok; ok = sleep(ctx, renewInterval) {
+	for ok := true; ok; ok = (sched.RealTime{}).Sleep(ctx, renewInterval) {
 		k.renew(ctx, time.Now())
 		if time.Since(polled) >= pollInterval {
 			polled = time.Now()
@@ -85,7 +84,7 @@ func (k *leaseCopier) renew(ctx context.Context, now time.Time) {
 	}
 	k.mu.Unlock()
 	_ = each(due, func(id kv.LeaseID) error {
-		err := k.once(ctx, func(ctx context.Context) error {
+		err := k.Once(ctx, func(ctx context.Context) error {
 			_, err := k.store.LeaseKeepAlive(ctx, id)
 			return err
 		})
@@ -340,18 +339,7 @@ func leasesOf(ops []kv.Op) []kv.LeaseID {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// each calls do for every ID, some in parallel, and returns the errors.
+// each calls do for every ID, some in parallel, and returns one of the errors.
 func each(ids []kv.LeaseID, do func(kv.LeaseID) error) error {
-	for some := range slices.Chunk(ids, leaseConcurrency) {
-		errs := make([]error, len(some))
-		var doing sync.WaitGroup
-		for i, id := range some {
-			doing.Go(func() { errs[i] = do(id) })
-		}
-		doing.Wait()
-		if err := errors.Join(errs...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return sched.Each(sched.RealTime{}, len(ids), func(i int) error { return do(ids[i]) })
 }

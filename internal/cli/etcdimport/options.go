@@ -11,10 +11,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Options are the options of an import. From, To and Limits are required.
+// Options are the options of an import. From or File, To and Limits are required.
 type Options struct {
-	// From is the source. The caller closes it.
+	// The source is a running server, From, or else File. The caller closes it.
 	From *clientv3.Client
+	File *File
 	// To is the target. Nobody else may write the imported keys.
 	To kv.Store
 	// Catalog has the tenants of To. With nil, all keys go to the tenant that To reaches.
@@ -23,7 +24,7 @@ type Options struct {
 	OnlyDefault bool
 	// Prefix is the prefix of the keys to import; empty for all.
 	Prefix []byte
-	// Follow continues with the changes of the source, until the context ends.
+	// Follow continues with the changes of the source, until the context ends. It needs From.
 	Follow bool
 	// UntilIdle ends following once everything is in the target and there was no change
 	// for this time; 0 is never.
@@ -57,6 +58,17 @@ func (o *Options) complete() error {
 	}
 	if o.Limits.OpsMax < 1 || o.Limits.RequestBytesMax < 1 {
 		return kv.Invalid("limits: at least 1 operation and 1 byte")
+	}
+	return nil
+}
+
+// origin returns the source, or nil if there is none.
+func (o *Options) origin() origin {
+	switch {
+	case o.From != nil:
+		return etcd{o.From}
+	case o.File != nil:
+		return o.File
 	}
 	return nil
 }

@@ -14,8 +14,7 @@ func (t *target) reach(ctx context.Context, rev kv.Revision) error {
 	if max(t.markRevision, t.reached) >= rev {
 		return nil
 	}
-	const what = "raise the target's revision to the source's, which needs the role root, and " +
-		"this version of Miruvor on its nodes"
+	const what = "raise the target's revision to the source's, which needs the role root"
 	return t.retry(ctx, what, func(ctx context.Context) (err error) {
 		t.reached, err = t.store.BumpRevision(ctx, rev)
 		return err
@@ -77,10 +76,6 @@ func (t *target) isNew(ctx context.Context, began kv.Revision) (bool, error) {
 
 // firstKeys returns enough keys of a range to tell whether it has more than the mark.
 func (t *target) firstKeys(ctx context.Context, keys kv.Range) ([]kv.KeyValue, error) {
-	var resp kv.RangeResponse
-	err := t.retry(ctx, "read the target", func(ctx context.Context) (err error) {
-		resp, err = t.store.Range(ctx, kv.RangeRequest{Range: keys, Limit: 2, KeysOnly: true})
-		return err
-	})
+	resp, err := t.read(ctx, kv.RangeRequest{Range: keys, Limit: 2, KeysOnly: true})
 	return resp.KVs, err
 }

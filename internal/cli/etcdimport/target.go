@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/versions"
 )
 
 // target is the store to import into. One goroutine uses it at a time, except for
@@ -49,7 +50,7 @@ func newTarget(o *Options, of *part, p *retrier) *target {
 // load reads the mark; found is false if there is none.
 func (t *target) load(ctx context.Context) (found bool, err error) {
 	var resp kv.RangeResponse
-	err = t.once(ctx, func(ctx context.Context) (err error) {
+	err = t.Once(ctx, func(ctx context.Context) (err error) {
 		resp, err = t.store.Range(ctx, kv.RangeRequest{Range: kv.PointRange(t.markKey)})
 		return err
 	})
@@ -70,35 +71,18 @@ func (t *target) isEmpty(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-const targetPageBytes = 2 << 20
-
 // scan reads the keys above after, in order, each page at its current revision.
 func (t *target) scan(ctx context.Context, after []byte) iter.Seq2[kv.KeyValue, error] {
-	req := kv.RangeRequest{Range: t.keys, BytesMax: targetPageBytes}
-	if after != nil {
-		req.Start = append(slices.Clone(after), 0)
-	}
-	return func(yield func(kv.KeyValue, error) bool) {
-		for more := true; more; {
-			var resp kv.RangeResponse
-			err := t.retry(ctx, "read the target", func(ctx context.Context) (err error) {
-				resp, err = t.store.Range(ctx, req)
-				return err
-			})
-			if err != nil {
-				yield(kv.KeyValue{}, err)
-				return
-			}
-			for i := range resp.KVs {
-				if !t.skips(resp.KVs[i].Key) && !yield(resp.KVs[i], nil) {
-					return
-				}
-			}
-			if more = resp.More && len(resp.KVs) > 0; more {
-				req.Start = append(slices.Clone(resp.KVs[len(resp.KVs)-1].Key), 0)
-			}
-		}
-	}
+	req := kv.RangeRequest{Range: t.keys, BytesMax: pageBytesGoal}
+	return t.scanAfter(ctx, after, versions.Cursor{Read: t.read, Request: req})
+}
+
+func (t *target) read(ctx context.Context, req kv.RangeRequest) (resp kv.RangeResponse, err error) {
+	err = t.retry(ctx, "read the target", func(ctx context.Context) (err error) {
+		resp, err = t.store.Range(ctx, req)
+		return err
+	})
+	return resp, err
 }
 
 // markIsOurs returns the condition that the mark is the one written last.
@@ -147,7 +131,7 @@ const lastRevokeTimeout = 2 * time.Second
 // lease, which create revokes.
 func (t *target) create(ctx context.Context, first mark) error {
 	var lease kv.Lease
-	req := kv.LeaseGrantRequest{TTL: int64((t.total + 2*t.each + time.Minute) / time.Second)}
+	req := kv.LeaseGrantRequest{TTL: int64((t.For + 2*t.Timeout + time.Minute) / time.Second)}
 	req.TTL = min(req.TTL, kv.LeaseTTLMax)
 	err := t.retry(ctx, "write to the target", func(ctx context.Context) (err error) {
 		lease, err = t.store.LeaseGrant(ctx, req)

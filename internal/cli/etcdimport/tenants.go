@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -50,7 +48,7 @@ func findParts(ctx context.Context, o *Options) ([]part, error) {
 	defer cancel()
 	st, err := o.To.Status(ctx)
 	switch {
-	case isOfTenant(&st) && st.Shards[0].Tenant != "": // a node of 0.3.0 does not say
+	case isOfTenant(&st):
 		t, err := o.Catalog.Tenant(ctx, st.Shards[0].Tenant)
 		if err != nil {
 			return nil, err
@@ -83,12 +81,11 @@ func confine(ctx context.Context, o *Options, home []byte) ([]part, error) {
 	if !bytes.HasPrefix(home, o.Prefix) {
 		return nil, refusal
 	}
-	if o.From == nil { // Abandon
+	if o.origin() == nil { // Abandon
 		return []part{{home: home, prefix: home}}, nil
 	}
 	for _, keys := range outside(kv.PrefixRange(o.Prefix), kv.PrefixRange(home)) {
-		key, end := bounds(keys)
-		resp, err := o.From.Get(ctx, key, clientv3.WithRange(end), clientv3.WithCountOnly())
+		resp, err := o.origin().read(ctx, kv.RangeRequest{Range: keys, CountOnly: true})
 		if err != nil || resp.Count > 0 {
 			return nil, errors.Join(refusal, err)
 		}

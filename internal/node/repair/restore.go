@@ -39,10 +39,6 @@ type Backup struct {
 	ReadOnly bool
 	// WithoutUsers leaves out the users and roles, so everybody may do everything.
 	WithoutUsers bool
-	// Plain makes a cluster without tenants. If the backup has any, Tenant names the one whose keys
-	// it gets.
-	Plain  bool
-	Tenant string
 	// Alone lets the node found its cluster even if it is started with settings that only join.
 	Alone bool
 	// Temp is the directory of a temporary file for a snapshot of etcd, about as large

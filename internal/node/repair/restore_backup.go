@@ -73,9 +73,7 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 	sum, err := r.read(0, backup.Sink{
 		Users: r.noteUsers, Key: r.main.noteKey, Lease: r.main.noteLease, Tenant: r.scanTenant,
 	})
-	if err == nil && from.Plain {
-		err = r.chooseTenant(&sum)
-	} else if err == nil && r.users != nil {
+	if err == nil && r.users != nil {
 		r.addOmittedTenants(sum.Revision)
 		r.forgetLaterClaims(sum.Revision)
 	}
@@ -99,10 +97,6 @@ func (r *restorer) close() {
 
 // chooseIdentity sets the ID and the token of the new cluster.
 func (r *restorer) chooseIdentity(sum backup.Summary) error {
-	wanted := cmp.Or(r.from.Tenant, auth.DefaultTenant)
-	if err := sum.Owner.Check(r.from.Name, wanted); err != nil && r.from.Plain {
-		return err
-	}
 	first := sum.Revision + r.from.Bump
 	if first > FirstRevisionMax {
 		return kv.Invalid("bump-revision: %d above %v leaves too few revisions, "+
@@ -119,7 +113,7 @@ func (r *restorer) chooseIdentity(sum backup.Summary) error {
 // it has to raise its revisions.
 func (r *restorer) describeInMap(h *backup.Summary) {
 	restored := &placement.Restored{}
-	if h.History != 0 && h.Owner == nil && !r.from.Plain { // one tenant continues no cluster
+	if h.History != 0 && h.Owner == nil { // one tenant continues no cluster
 		restored.History = kv.History{Parent: h.History, LeftAt: h.Revision}
 	}
 	if r.from.Raise {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
@@ -30,34 +29,12 @@ func (r *restorer) newTenant(t backup.Tenant) *restoredTenant {
 
 // scanTenant returns the sink for the first reading of a tenant.
 func (r *restorer) scanTenant(section backup.Tenant) backup.Sink {
-	if r.from.Plain {
-		if section.Name != r.from.Tenant {
-			return backup.Sink{}
-		}
-		section.Shard = kv.DefaultTenant
-	}
 	t := r.newTenant(section)
 	r.tenants = append(r.tenants, t)
 	return backup.Sink{
 		Key: t.noteKey, Lease: t.noteLease,
 		Void: func() { r.tenants = r.tenants[:len(r.tenants)-1] },
 	}
-}
-
-// chooseTenant makes Backup.Tenant the default tenant, and the only one.
-func (r *restorer) chooseTenant(sum *backup.Summary) error {
-	switch {
-	case len(r.tenants) > 0:
-		r.main, r.tenants = r.tenants[0], nil
-		sum.Revision = r.main.Revision
-	case sum.Tenants == backup.TenantTotals{}, r.from.Tenant == auth.DefaultTenant:
-	case r.from.Tenant == "":
-		return kv.Invalid("%s has tenants: choose one with --tenant NAME, or the keys outside "+
-			"all with --tenant %s", r.from.Name, auth.DefaultTenant)
-	default:
-		return backup.NoTenant(r.from.Name, r.from.Tenant)
-	}
-	return nil
 }
 
 // addOmittedTenants adds as lost the tenants that the backup lists, but has no keys of. Otherwise

@@ -74,6 +74,7 @@ var floors = map[string]int{
 	"internal/api/etcdapi":       10, // etcd's gRPC services over kv.Store
 	"internal/sched":             0,  // time and concurrency that can be simulated
 	"internal/core/tenancy":      3,  // the catalog of tenants
+	"internal/versions":          2,  // reads the keys of a store or a file
 	"internal/hosting":           4,  // the jobs that change tenants
 	"internal/auth":              5,  // users and roles, and what they may do
 	"internal/backup":            6,  // the file of a backup
