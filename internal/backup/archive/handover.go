@@ -79,7 +79,7 @@ func hindrance(found health.Findings, node kv.NodeID) int64 {
 	return 0
 }
 
-// yield puts this node's findings into its status. So earlier releases pass it over too.
+// yield puts this node's findings into its status, by which all nodes choose the one that backs up.
 func (s *Scheduler) yield(st *kv.BackupStatus) {
 	found := s.cluster.Findings()
 	for i, f := range found {

@@ -67,8 +67,6 @@ type BackupRequest struct {
 	Revision kv.Revision
 	// Whole adds all other tenants to the default one.
 	Whole bool
-	// Unnamed leaves out a tenant's settings.
-	Unnamed bool
 	// Anonymous is backup.Options.Anonymous.
 	Anonymous bool
 }
@@ -83,10 +81,8 @@ func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) er
 		Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node,
 		Anonymous: req.Anonymous,
 	}
-	if !req.Unnamed {
-		if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
-			return err
-		}
+	if opts.Owner, err = s.cfg.Users.BoundSettings(ctx); err != nil {
+		return err
 	}
 	if tenant.Shard == kv.DefaultTenant {
 		opts.Anonymous = opts.Anonymous || !req.Whole // a part of the cluster can't continue it
