@@ -130,7 +130,7 @@ func (c *Comparison) addPage(
 ) (next []byte, _ error) {
 	req := kv.RangeRequest{Range: kv.Range{Start: start}, Revision: at, WantCount: true}
 	page := req
-	page.BytesMax, page.Limit = pageBytes, batchesInEntry*batchWrites
+	page.BytesMax, page.Limit = pageBytes, 4*batchWrites
 	own, err := l.store.Node.Range(ctx, page)
 	if err != nil {
 		return nil, err

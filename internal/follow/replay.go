@@ -23,11 +23,13 @@ type batch struct {
 }
 
 const (
-	// A batch is replayed once it has so many bytes, or writes for a time slice of the leader.
-	batchBytes  = 1 << 20
+	// A batch is replayed once it has so many bytes.
+	batchBytes = 1 << 20
+	// batchWrites bounds the writes of an entry. The leader looks up the previous version of each
+	// in one pass, which must fit into a time slice, or its heartbeats come late.
 	batchWrites = cost.SliceSeeks
-	// A revision takes several entries if it exceeds a batch by this factor.
-	batchesInEntry = 4
+	// A revision takes several entries if it has more than batchWrites, or more than entryBytes.
+	entryBytes = 4 * batchBytes
 )
 
 // addResponse adds the new revisions of a response to the batch.
@@ -66,7 +68,8 @@ func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
 func (b *batch) add(rev kv.Revision, writes []mvcc.Write, flush func() error) error {
 	for offset := 0; offset < len(writes); {
 		first := firstPart(writes[offset:])
-		if mvcc.EffectBytes(first) > batchBytes && b.writes > 0 {
+		fits := b.writes+len(first) <= batchWrites && mvcc.EffectBytes(first) <= batchBytes
+		if !fits && b.writes > 0 {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -112,7 +115,7 @@ func firstPart(writes []mvcc.Write) []mvcc.Write {
 	size := 0
 	for i := range writes {
 		size += mvcc.EffectBytes(writes[i : i+1])
-		if i > 0 && size > batchesInEntry*batchBytes || i == batchesInEntry*batchWrites {
+		if i > 0 && size > entryBytes || i == batchWrites {
 			return writes[:i]
 		}
 	}
