@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -120,5 +121,23 @@ func testBackupNamesItsTenant(t *testing.T) {
 	must(0, resp.Body.Close())
 	if sum.Owner == nil {
 		t.Error("the backup has no owner")
+	}
+}
+
+// miruvor backup reads a cluster without tenants page by page, over HTTP.
+func TestBackupByPagesHolds(t *testing.T) { virtual.Test(t, testBackupByPagesHolds) }
+
+func testBackupByPagesHolds(t *testing.T) {
+	c := newCluster(t, "host").start()
+	for _, key := range []string{"a", "b", "c"} {
+		must(kv.Put(t.Context(), c.Client, kv.PutRequest{Key: []byte(key)}))
+	}
+	compact := func(backup.Progress) {
+		later := must(kv.Put(t.Context(), c.Client, kv.PutRequest{Key: []byte("c")}))
+		must(c.Client.Compact(t.Context(), later.Revision))
+	}
+	opts := backup.Options{PageBytes: 1, Hold: true, Progress: compact}
+	if sum := must(backup.Write(t.Context(), c.Client, io.Discard, opts)); sum.Keys != 3 {
+		t.Errorf("the backup has %d keys", sum.Keys)
 	}
 }

@@ -26,6 +26,11 @@ func (a *api) listKeys(w http.ResponseWriter, r *http.Request) error {
 	if streamed && !req.CountOnly {
 		return a.stream(w, r, req)
 	}
+	if req.Hold = r.Header.Get(kvjson.Hold) == "true"; req.Hold { // it keeps disk space in use
+		if err := a.users.RequireRoot(r.Context(), "hold a revision"); err != nil {
+			return err
+		}
+	}
 	return a.page(w, r, req)
 }
 

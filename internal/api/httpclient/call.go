@@ -43,6 +43,8 @@ type call struct {
 	writes bool
 	// sendsTimeout asks the server to answer before the context ends, with the cause of a delay.
 	sendsTimeout bool
+	// holds asks the server to keep the revision of a page readable.
+	holds bool
 }
 
 // reply is a fully read response.
@@ -195,6 +197,9 @@ func (c *Client) newRequest(
 		req.SetBasicAuth(c.user.Username(), password)
 	}
 	c.setTenant(req)
+	if call.holds {
+		req.Header.Set(kvjson.Hold, "true")
+	}
 	if deadline, ok := ctx.Deadline(); ok && call.sendsTimeout {
 		req.Header.Set(kvjson.Timeout, serverTimeout(time.Until(deadline)).String())
 	}

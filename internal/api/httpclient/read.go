@@ -195,7 +195,7 @@ func (p *pages) fetchByTxn(ctx context.Context, keys kv.Range) error {
 }
 
 func (p *pages) fetch(ctx context.Context, query url.Values) error {
-	call := &call{method: http.MethodGet, path: "/v1/kv", query: query}
+	call := &call{method: http.MethodGet, path: "/v1/kv", query: query, holds: p.req.Hold}
 	got, err := p.client.do(ctx, call)
 	if err != nil {
 		return err

@@ -22,6 +22,9 @@ const (
 	// ReadsOwner is sent by a client that verifies a backup, if it reads format 5. The previous
 	// release sends "true", and reads no later format.
 	ReadsOwner = "Miruvor-Reads-Owner"
+	// Hold, with the value "true", sets kv.RangeRequest.Hold for a page of a list. It is for
+	// miruvor backup, and needs the role root.
+	Hold = "Miruvor-Hold"
 	// AtRevision is the revision for the time in a request. It may lack the writes of the last
 	// AtPrecision seconds before that time.
 	AtRevision  = "Miruvor-At-Revision"
