@@ -33,17 +33,15 @@ func storedCluster(t *testing.T, archive string) *cluster {
 func TestOpensOldTenants(t *testing.T) {
 	t.Parallel()
 	for _, archive := range []string{"0636f3cd/tenants", "b6e417a3/listed", "b6e417a3/tenants"} {
-		t.Run(archive, func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				c := storedCluster(t, archive)
-				c.config.PrefixTenants = true
-				for range 2 {
-					c.start().wantOldTenants()
-					c.changeCatalog()
-					c.wantOldTenants()
-					c.stop()
-				}
-			})
+		virtual.Run(t, archive, func(t *testing.T) {
+			c := storedCluster(t, archive)
+			c.config.PrefixTenants = true
+			for range 2 {
+				c.start().wantOldTenants()
+				c.changeCatalog()
+				c.wantOldTenants()
+				c.stop()
+			}
 		})
 	}
 }
@@ -90,17 +88,15 @@ func (c *cluster) clientOf(user string) *httpclient.Client {
 func TestOldStandbyGoesOn(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []string{"0636f3cd", "b6e417a3"} {
-		t.Run(commit, func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				source := storedCluster(t, commit+"/source").start()
-				standby := storedCluster(t, commit+"/standby").follows(source).start()
-				standby.requireEqual(source, 3) // the revision of `followed`
-				standby.promote(follow.Request{})
-				standby.put("promoted")
-				if got := standby.list(0).Count; got != 5 {
-					t.Errorf("the standby has %d keys", got)
-				}
-			})
+		virtual.Run(t, commit, func(t *testing.T) {
+			source := storedCluster(t, commit+"/source").start()
+			standby := storedCluster(t, commit+"/standby").follows(source).start()
+			standby.requireEqual(source, 3) // the revision of `followed`
+			standby.promote(follow.Request{})
+			standby.put("promoted")
+			if got := standby.list(0).Count; got != 5 {
+				t.Errorf("the standby has %d keys", got)
+			}
 		})
 	}
 }
