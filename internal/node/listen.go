@@ -32,7 +32,7 @@ func ExplainListen(address string, err error) error {
 
 // checkListen makes sure that the peer address can be bound.
 func (c *Config) checkListen() error {
-	if c.Listener != nil {
+	if c.Listener != nil || c.hooks.listen != nil {
 		return nil
 	}
 	for _, u := range netaddr.Split(c.Listen) {

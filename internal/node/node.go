@@ -173,6 +173,10 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.Answer(compareTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, true) })
 	n.Answer(replicasTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, false) })
 	n.monitor.open()
+	listener := n.cfg.Listener
+	if n.cfg.hooks.listen != nil {
+		listener = n.cfg.hooks.listen(n.cfg.Listen)
+	}
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,
 		Origin:   n.dir.Desc.Origin(),
@@ -180,7 +184,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Self:     n.self,
 		Zone:     n.cfg.Zone,
 		Listen:   n.cfg.Listen,
-		Listener: n.cfg.Listener,
+		Listener: listener,
 		Dial:     n.cfg.hooks.dial,
 		Plain:    n.cfg.Cluster.Plain, ReusePort: n.cfg.ReusePort, Source: n.cfg.Source,
 		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},

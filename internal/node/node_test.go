@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // testsAtOnce is how many tests run at the same time, unless -parallel says otherwise.
@@ -28,7 +29,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// testCluster is a cluster of real nodes on loopback, in one process.
+// testCluster is a cluster of real nodes in one process: on loopback, or in a test of package
+// virtual on its network.
 type testCluster struct {
 	t       testing.TB
 	configs []Config
@@ -73,6 +75,10 @@ func planCluster(t testing.TB, size int, cl Cluster, base Config) *testCluster {
 	// A busy machine must not look like a dead leader, nor like one that never answers.
 	base.RequestTimeout = cmp.Or(base.RequestTimeout, giveUp)
 	base.hooks.electionTicks = cmp.Or(base.hooks.electionTicks, 24)
+	if virtual.Runs(t) {
+		base.hooks.listen, base.hooks.dial = virtual.Listen, virtual.Dial
+		base.hooks.clock = virtual.Clock
+	}
 	level := slog.LevelError
 	if os.Getenv("MIRUVOR_TEST_LOG") != "" {
 		level = slog.LevelDebug
@@ -100,6 +106,9 @@ var portsUsed sync.Map
 // outside those for tests of other packages.
 func freeAddr(t testing.TB) string {
 	t.Helper()
+	if virtual.Runs(t) {
+		return virtual.Address()
+	}
 	for range 1000 {
 		port := 14_000 + rand.IntN(6_000)
 		if _, used := portsUsed.LoadOrStore(port, true); used {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"net"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,8 @@ type testHooks struct {
 	dial    transport.Dialer
 	bounds  replica.Bounds
 	watches watch.Bounds
+	// listen opens the peer port, in place of a socket of the system.
+	listen func(address string) net.Listener
 	// wallOffset is TestOptions.WallOffset.
 	wallOffset func() time.Duration
 	// electionTicks replaces the default of replica.DefaultTiming: with many, a busy

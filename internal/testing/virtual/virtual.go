@@ -32,8 +32,18 @@ func Test(t *testing.T, test func(*testing.T)) {
 		Wait(time.Until(today))
 		// Time stops when a test has returned, and some goroutines end only at a timeout.
 		t.Cleanup(func() { Wait(time.Minute) })
+		running.Store(t, true)
 		test(t)
 	})
+}
+
+// running has the tests that Test has begun.
+var running sync.Map
+
+// Runs reports whether t is the test of a bubble. It is for harnesses that also use real sockets.
+func Runs(t testing.TB) bool {
+	_, ok := running.Load(t)
+	return ok
 }
 
 // Run is Test for a subtest. A bubble can't have subtests, so each gets a bubble of its own.
