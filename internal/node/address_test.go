@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.
@@ -31,7 +32,10 @@ func (c *testCluster) restartAt(i int, address string) {
 
 // The first map lists no nodes, and the settings of the others keep the old address.
 func TestFounderRestartsAtAnotherAddress(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testFounderRestartsAtAnotherAddress)
+}
+
+func testFounderRestartsAtAnotherAddress(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	address := freeAddr(t)
@@ -46,8 +50,9 @@ func TestFounderRestartsAtAnotherAddress(t *testing.T) {
 }
 
 // No node runs at its address in the map, so none can tell the others its new one.
-func TestAllNodesMoveAtOnce(t *testing.T) {
-	t.Parallel()
+func TestAllNodesMoveAtOnce(t *testing.T) { virtual.Test(t, testAllNodesMoveAtOnce) }
+
+func testAllNodesMoveAtOnce(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	if _, err := c.nodes[0].AddNode(t.Context(), "n4", freeAddr(t)); err != nil {
@@ -81,7 +86,10 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 
 // The node's own settings keep the old address among the founders.
 func TestFounderMovesWithOldMembers(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testFounderMovesWithOldMembers)
+}
+
+func testFounderMovesWithOldMembers(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.stop(2)
@@ -168,7 +176,10 @@ func (c *testCluster) awaitAnnounced(i int) {
 // The first node that restarts finds nobody at the addresses of the map, so the others have to
 // look for it at its new one.
 func TestAllAddressesChangeBeforeRestarts(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testAllAddressesChangeBeforeRestarts)
+}
+
+func testAllAddressesChangeBeforeRestarts(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	var addresses []string
@@ -246,8 +257,7 @@ func TestNodesTakeEachOthersAddresses(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	t.Parallel()
 	for name, order := range map[string][3]int{"exchanged": {1, 0, 2}, "rotated": {1, 2, 0}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c, old := newListedCluster(t)
 			now := []string{old[order[0]], old[order[1]], old[order[2]]}
 			c.restartAllAt(now...)
@@ -259,7 +269,10 @@ func TestNodesTakeEachOthersAddresses(t *testing.T) {
 }
 
 func TestNodeTakesAddressOfOneThatIsDown(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testNodeTakesAddressOfOneThatIsDown)
+}
+
+func testNodeTakesAddressOfOneThatIsDown(t *testing.T) {
 	c, old := newListedCluster(t)
 	c.restartAllAt(old[0], old[2])
 	c.awaitAddresses(old[0], old[2], old[1])
@@ -283,7 +296,10 @@ func TestAddressOfAnotherNodeIsRefused(t *testing.T) {
 
 // The node knows no present address of the others, and they don't know its new one.
 func TestMemberFindsMovedOnesByJoin(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testMemberFindsMovedOnesByJoin)
+}
+
+func testMemberFindsMovedOnesByJoin(t *testing.T) {
 	c, old := newListedCluster(t)
 	now := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
 	c.restartAllAt(now[0], old[1])
@@ -297,7 +313,10 @@ func TestMemberFindsMovedOnesByJoin(t *testing.T) {
 }
 
 func TestCertificateLacksTheAddress(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCertificateLacksTheAddress)
+}
+
+func testCertificateLacksTheAddress(t *testing.T) {
 	c := planCluster(t, 2, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
 	dir := t.TempDir()
 	files := func(name string) certs.Files {

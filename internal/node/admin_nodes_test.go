@@ -7,11 +7,15 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // Each node leads, is asked to remove itself, and is stopped as soon as it has answered.
 func TestRemovedNodesAreStoppedAtOnce(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRemovedNodesAreStoppedAtOnce)
+}
+
+func testRemovedNodesAreStoppedAtOnce(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	for i := range 2 {
@@ -31,7 +35,10 @@ func TestRemovedNodesAreStoppedAtOnce(t *testing.T) {
 }
 
 func TestFiveFoundersSurviveTwoFailures(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testFiveFoundersSurviveTwoFailures)
+}
+
+func testFiveFoundersSurviveTwoFailures(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Everywhere: true}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.await("five voters", func() error {
@@ -62,7 +69,10 @@ func TestLeaderMovesToMemberWithoutReplicas(t *testing.T) {
 }
 
 func TestLearnerVotesOnlyOncePromoted(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testLearnerVotesOnlyOncePromoted)
+}
+
+func testLearnerVotesOnlyOncePromoted(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
 	ctx, first, i := t.Context(), c.nodes[0], c.planJoin("n2")

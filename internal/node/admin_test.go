@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // laggingNode is a node that gets the leader's map only by asking for it.
@@ -106,8 +107,9 @@ func TestChangeEndsIfRefreshBringsNothing(t *testing.T) {
 
 // A node that has lost the majority can't know whether its map is current. Only a member that
 // joins again gets an answer.
-func TestChangeWithoutLeader(t *testing.T) {
-	t.Parallel()
+func TestChangeWithoutLeader(t *testing.T) { virtual.Test(t, testChangeWithoutLeader) }
+
+func testChangeWithoutLeader(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	for i := range 3 {

@@ -8,12 +8,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStatuses: each node returns the status of all nodes, also while one hangs, and
 // after it has stopped.
-func TestStatuses(t *testing.T) {
-	t.Parallel()
+func TestStatuses(t *testing.T) { virtual.Test(t, testStatuses) }
+
+func testStatuses(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	for i := range c.nodes {
@@ -70,8 +72,9 @@ func (c *testCluster) wantStatuses(i int, third error) {
 }
 
 // TestAskAll: a node answers a topic even while its worker hangs, if it knows the topic.
-func TestAskAll(t *testing.T) {
-	t.Parallel()
+func TestAskAll(t *testing.T) { virtual.Test(t, testAskAll) }
+
+func testAskAll(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	for _, n := range c.nodes[:2] {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -63,7 +64,10 @@ func TestCompact(t *testing.T) {
 
 // A node that has just started compacts by the stored times of revisions.
 func TestAutoCompactionSurvivesRestart(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testAutoCompactionSurvivesRestart)
+}
+
+func testAutoCompactionSurvivesRestart(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	c.awaitReady(0)
 	var line timeline.Line
@@ -89,8 +93,9 @@ func TestAutoCompactionSurvivesRestart(t *testing.T) {
 // TestSpaceReturns overwrites and deletes until a directory is many times larger than
 // its live data, compacts, and waits for the free space. Only the compaction triggers
 // that.
-func TestSpaceReturns(t *testing.T) {
-	t.Parallel()
+func TestSpaceReturns(t *testing.T) { virtual.Test(t, testSpaceReturns) }
+
+func testSpaceReturns(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{Shards: 2}, Config{
 		Durability: DurabilityOS, hooks: testHooks{memtableBytes: 1 << 20, segmentBytes: 4 << 20},
 	})

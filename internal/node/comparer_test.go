@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // changeValue replaces the first version of a key in one engine.
@@ -49,7 +50,10 @@ func (c *testCluster) awaitThat(what string, holds func() bool) {
 }
 
 func TestCompareRebuildsOrRaisesAlarm(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCompareRebuildsOrRaisesAlarm)
+}
+
+func testCompareRebuildsOrRaisesAlarm(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	rev := c.put(0, "a", "right")
@@ -80,8 +84,9 @@ func TestCompareRebuildsOrRaisesAlarm(t *testing.T) {
 }
 
 // With etcd's InitialCorruptCheck, a node that is ready never serves the changed value.
-func TestCompareAtStart(t *testing.T) {
-	t.Parallel()
+func TestCompareAtStart(t *testing.T) { virtual.Test(t, testCompareAtStart) }
+
+func testCompareAtStart(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS, CompareAtStart: true})
 	c.awaitAll()
 	rev := c.put(0, "a", "right")
@@ -114,7 +119,10 @@ func gunzip(t *testing.T, path string) string {
 }
 
 func TestCompareFindsDamagedFileOfSingleNode(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCompareFindsDamagedFileOfSingleNode)
+}
+
+func testCompareFindsDamagedFileOfSingleNode(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
 	c.put(0, "a", strings.Repeat("cold", 1000))
@@ -146,7 +154,10 @@ func TestCompareFindsDamagedFileOfSingleNode(t *testing.T) {
 }
 
 func TestCompareFindsWhatTheNextStartLacks(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCompareFindsWhatTheNextStartLacks)
+}
+
+func testCompareFindsWhatTheNextStartLacks(t *testing.T) {
 	for _, pattern := range []string{"log/*.log", "engine/MANIFEST-*"} {
 		c := newTestCluster(t, 1, 1, DurabilityOS)
 		c.awaitAll()

@@ -8,6 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // gatherEtcds collects a node's metrics with etcd's names.
@@ -28,8 +29,9 @@ func gatherEtcds(t *testing.T, n *Node) map[string]*dto.MetricFamily {
 
 // TestEtcdMetrics checks the metrics of a healthy cluster, and of a node without the
 // others.
-func TestEtcdMetrics(t *testing.T) {
-	t.Parallel()
+func TestEtcdMetrics(t *testing.T) { virtual.Test(t, testEtcdMetrics) }
+
+func testEtcdMetrics(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilitySync)
 	for i := range 3 {
 		c.awaitReady(i)
@@ -94,8 +96,9 @@ func TestEtcdMetrics(t *testing.T) {
 }
 
 // As in etcd, every replica counts a write, whichever node took the request.
-func TestEtcdMetricsCountKeys(t *testing.T) {
-	t.Parallel()
+func TestEtcdMetricsCountKeys(t *testing.T) { virtual.Test(t, testEtcdMetricsCountKeys) }
+
+func testEtcdMetricsCountKeys(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilitySync)
 	for i := range 3 {
 		c.awaitReady(i)

@@ -4,11 +4,15 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // A replacement that has never heard a lost founder can remove it, as the first change of all.
 func TestReplacementRemovesLostFounder(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReplacementRemovesLostFounder)
+}
+
+func testReplacementRemovesLostFounder(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.stop(4)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // empty stops some nodes, and deletes their directories.
@@ -24,8 +25,9 @@ func (c *testCluster) empty(nodes ...int) {
 
 // Two of three nodes come back empty and begin the cluster anew, in which n3 gets the ID of n2.
 // Then n2 starts, with the only replica. A node that n2 has never heard of must stop too.
-func TestLaterSideOfForkStops(t *testing.T) {
-	t.Parallel()
+func TestLaterSideOfForkStops(t *testing.T) { virtual.Test(t, testLaterSideOfForkStops) }
+
+func testLaterSideOfForkStops(t *testing.T) {
 	c, _ := newListedCluster(t)
 	c.stop(1)
 	c.empty(0, 2)
@@ -51,7 +53,10 @@ func TestLaterSideOfForkStops(t *testing.T) {
 
 // The founders were drained to n4, and get new disks. One of them hears n4 before the others start.
 func TestEmptiedFoundersReturnToTheirCluster(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testEmptiedFoundersReturnToTheirCluster)
+}
+
+func testEmptiedFoundersReturnToTheirCluster(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.put(0, "a", "1")
@@ -75,7 +80,10 @@ func TestEmptiedFoundersReturnToTheirCluster(t *testing.T) {
 
 // A second cluster with the same names and token gets the address of a dead node of the first.
 func TestClustersFromOneTemplateStayApart(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testClustersFromOneTemplateStayApart)
+}
+
+func testClustersFromOneTemplateStayApart(t *testing.T) {
 	template, base := Cluster{Shards: 1, Token: "same"}, Config{Durability: DurabilityOS}
 	first, second := newClusterOf(t, 3, template, base), planCluster(t, 3, template, base)
 	first.awaitAll()
@@ -104,8 +112,9 @@ func TestClustersFromOneTemplateStayApart(t *testing.T) {
 }
 
 // A node with etcd's initial-cluster-state existing joins only as a member that was added.
-func TestRemovedMemberStaysOut(t *testing.T) {
-	t.Parallel()
+func TestRemovedMemberStaysOut(t *testing.T) { virtual.Test(t, testRemovedMemberStaysOut) }
+
+func testRemovedMemberStaysOut(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
 	i := c.planJoin("n2")

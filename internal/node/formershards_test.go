@@ -10,12 +10,16 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestReadyAfterShardHasMovedAway: n1 returns empty while its shard moves to n4. The shard would
 // not survive the restart of n2 before n4 has its copy.
 func TestReadyAfterShardHasMovedAway(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReadyAfterShardHasMovedAway)
+}
+
+func testReadyAfterShardHasMovedAway(t *testing.T) {
 	c := emptiedDuringMove(t)
 	c.awaitReady(0)
 	c.stop(1)
@@ -24,7 +28,10 @@ func TestReadyAfterShardHasMovedAway(t *testing.T) {
 
 // A restart with the new directory does not end that wait.
 func TestRestartKeepsWaitForFormerShards(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestartKeepsWaitForFormerShards)
+}
+
+func testRestartKeepsWaitForFormerShards(t *testing.T) {
 	c := emptiedDuringMove(t)
 	c.awaitRole(0, wire.RoleReplacement)
 	c.await("n1 to start its workers", func() error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // startEmptyAsking starts a node with an empty directory. It asks some nodes to let it join, and
@@ -49,8 +50,7 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 		"a founder knows it":             {1, []int{2, 3}},
 		"a node without shards knows it": {3, []int{1, 2}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c := planCluster(t, 4, Cluster{Shards: 1, Replicas: 3},
 				Config{Durability: DurabilityOS})
 			c.start(test.witness)
@@ -70,7 +70,10 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 // before the recovered node, so that it begins to found the old cluster. It stops when it finds
 // the new one, and joins at its next start.
 func TestLostNodesJoinRecoveredCluster(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testLostNodesJoinRecoveredCluster)
+}
+
+func testLostNodesJoinRecoveredCluster(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 20)
@@ -98,8 +101,9 @@ func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 
 // TestEmptiedNodeFindsItsNewID: n3 has left and joined again, and then starts empty while the
 // others are down. It runs under the ID that its settings give until it finds them.
-func TestEmptiedNodeFindsItsNewID(t *testing.T) {
-	t.Parallel()
+func TestEmptiedNodeFindsItsNewID(t *testing.T) { virtual.Test(t, testEmptiedNodeFindsItsNewID) }
+
+func testEmptiedNodeFindsItsNewID(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	if err := c.nodes[0].RemoveNode(t.Context(), 3); err != nil {
@@ -145,8 +149,9 @@ func TestRestartedFounderStillFounds(t *testing.T) {
 
 // TestLostFounderJoins: a recovery has taken n1 as lost on a node that never met it. n1 may have
 // voted all the same, and other emptied nodes would let it found again.
-func TestLostFounderJoins(t *testing.T) {
-	t.Parallel()
+func TestLostFounderJoins(t *testing.T) { virtual.Test(t, testLostFounderJoins) }
+
+func testLostFounderJoins(t *testing.T) {
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	for i := 1; i < 5; i++ {
 		c.start(i)

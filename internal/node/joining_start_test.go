@@ -23,6 +23,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestFailedDirectoryLeavesNoMember(t *testing.T) {
@@ -143,7 +144,10 @@ func TestStatusTellsUnmetNodes(t *testing.T) {
 // As in etcd, the address of a running node is changed first, and then it restarts there.
 // If it starts at another address than the map has, it corrects the map.
 func TestAddressChangesBeforeRestart(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testAddressChangesBeforeRestart)
+}
+
+func testAddressChangesBeforeRestart(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	awaitAnnounced := func(want string) {
 		t.Helper()
@@ -199,8 +203,9 @@ func TestAddressChangesBeforeRestart(t *testing.T) {
 
 // A node that the others have dropped ends at their first answer, and not only after they
 // have refused it for refusalGrace.
-func TestRemovedNodeIsToldSo(t *testing.T) {
-	t.Parallel()
+func TestRemovedNodeIsToldSo(t *testing.T) { virtual.Test(t, testRemovedNodeIsToldSo) }
+
+func testRemovedNodeIsToldSo(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	gone := c.join("n4")
@@ -287,9 +292,10 @@ func TestRemovedBeforeItHadJoined(t *testing.T) {
 
 // TestLateFoundersFound: all nodes have the same settings, and some of them run before the
 // others start. These must not join as nodes without data: nobody would found their shards.
-func TestLateFoundersFound(t *testing.T) {
+func TestLateFoundersFound(t *testing.T) { virtual.Test(t, testLateFoundersFound) }
+
+func testLateFoundersFound(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.start(4) // it has no shard
 	for i := range 4 {
@@ -303,9 +309,10 @@ func TestLateFoundersFound(t *testing.T) {
 
 // TestEmptiedFoundersJoin: a founder that has lost its directory never founds again, although
 // the members that it reaches have lost theirs too, and know nothing of it.
-func TestEmptiedFoundersJoin(t *testing.T) {
+func TestEmptiedFoundersJoin(t *testing.T) { virtual.Test(t, testEmptiedFoundersJoin) }
+
+func testEmptiedFoundersJoin(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityMemory})
 	c.awaitAll()
 	rejoin := func(i, at int) {
@@ -328,8 +335,11 @@ func TestEmptiedFoundersJoin(t *testing.T) {
 
 // TestLateFounderOfRestoredClusterJoins: it has the token, but not the backup.
 func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
+	virtual.Test(t, testLateFounderOfRestoredClusterJoins)
+}
+
+func testLateFounderOfRestoredClusterJoins(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	o := takeOriginal(t)
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	late := &c.configs[4].Cluster

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // join plans and starts a node that joins the cluster, and returns its index.
@@ -40,8 +41,9 @@ func (c *testCluster) planJoin(name string) int {
 
 // TestOneNodeBecomesThree: two nodes join while others write, and get copies of
 // everything. Later starts need no address to join at.
-func TestOneNodeBecomesThree(t *testing.T) {
-	t.Parallel()
+func TestOneNodeBecomesThree(t *testing.T) { virtual.Test(t, testOneNodeBecomesThree) }
+
+func testOneNodeBecomesThree(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{Shards: 2, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitReady(0)
 	c.load(0, 200)
@@ -68,7 +70,10 @@ func TestOneNodeBecomesThree(t *testing.T) {
 // TestJoinedNodeKeepsNumberOfReplicas: the setting of a node that has joined counts only once
 // all nodes have it.
 func TestJoinedNodeKeepsNumberOfReplicas(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testJoinedNodeKeepsNumberOfReplicas)
+}
+
+func testJoinedNodeKeepsNumberOfReplicas(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 1}, Config{Durability: DurabilityOS})
 	c.awaitReady(0)
 	c.configs[0].Cluster.Replicas = 3 // for n2, and for the next start of n1
@@ -110,9 +115,10 @@ func (c *testCluster) awaitCopies(want int) {
 
 // TestNodesLeave: two of five nodes leave, one of them the leader. Others take their
 // copies over, and they stop, before any of their clients gets an error.
-func TestNodesLeave(t *testing.T) {
+func TestNodesLeave(t *testing.T) { virtual.Test(t, testNodesLeave) }
+
+func testNodesLeave(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 100)
@@ -223,8 +229,9 @@ func TestNewcomersAreMet(t *testing.T) {
 
 // TestRemovedWhileDown: a node is removed while it is down. It returns with the map from
 // before, learns that it has left, and ends.
-func TestRemovedWhileDown(t *testing.T) {
-	t.Parallel()
+func TestRemovedWhileDown(t *testing.T) { virtual.Test(t, testRemovedWhileDown) }
+
+func testRemovedWhileDown(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	gone := c.join("n4")
@@ -242,8 +249,9 @@ func TestRemovedWhileDown(t *testing.T) {
 
 // A founder returns with the first map, and none of the nodes in it runs. It finds the shards by
 // asking the other founders.
-func TestFounderFindsMovedShards(t *testing.T) {
-	t.Parallel()
+func TestFounderFindsMovedShards(t *testing.T) { virtual.Test(t, testFounderFindsMovedShards) }
+
+func testFounderFindsMovedShards(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{Shards: 1, Replicas: 1}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.put(0, "k", "v")
@@ -267,8 +275,9 @@ func TestFounderFindsMovedShards(t *testing.T) {
 
 // TestDrain: a drained node loses its shards and stays a member, and gets some again after
 // that.
-func TestDrain(t *testing.T) {
-	t.Parallel()
+func TestDrain(t *testing.T) { virtual.Test(t, testDrain) }
+
+func testDrain(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.join("n4")
@@ -343,8 +352,9 @@ func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
 
 // TestRemovedWhileCutOff: a node is removed and forgotten before it hears of that, as if
 // the network had cut it off. It ends when the others refuse it.
-func TestRemovedWhileCutOff(t *testing.T) {
-	t.Parallel()
+func TestRemovedWhileCutOff(t *testing.T) { virtual.Test(t, testRemovedWhileCutOff) }
+
+func testRemovedWhileCutOff(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	n := c.nodes[c.join("n4")]
@@ -463,9 +473,10 @@ func TestFoundedAgain(t *testing.T) {
 
 // TestFounderJoinsAgain: a node that lost its directory joins the cluster that it
 // founded with others, whose members never changed.
-func TestFounderJoinsAgain(t *testing.T) {
+func TestFounderJoinsAgain(t *testing.T) { virtual.Test(t, testFounderJoinsAgain) }
+
+func testFounderJoinsAgain(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 20)
@@ -485,9 +496,10 @@ func TestFounderJoinsAgain(t *testing.T) {
 // TestSameSettingsForAll: nodes found a cluster with settings that also let them join
 // it. After the members have changed, a node that lost its directory comes back with
 // the same settings.
-func TestSameSettingsForAll(t *testing.T) {
+func TestSameSettingsForAll(t *testing.T) { virtual.Test(t, testSameSettingsForAll) }
+
+func testSameSettingsForAll(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := planCluster(t, 3, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
 	for i := range c.configs {
 		for j := range c.configs {

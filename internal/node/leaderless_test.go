@@ -10,11 +10,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // A node without a leader knows that a write did not happen, and where the other copies are.
-func TestALeaderlessNodeSaysSo(t *testing.T) {
-	t.Parallel()
+func TestALeaderlessNodeSaysSo(t *testing.T) { virtual.Test(t, testALeaderlessNodeSaysSo) }
+
+func testALeaderlessNodeSaysSo(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilitySync)
 	for i := range 3 {
 		c.awaitReady(i)

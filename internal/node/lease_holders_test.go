@@ -6,11 +6,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // A caller at its limit gets leases again once its others have expired.
-func TestLeasesCountForTheirCaller(t *testing.T) {
-	t.Parallel()
+func TestLeasesCountForTheirCaller(t *testing.T) { virtual.Test(t, testLeasesCountForTheirCaller) }
+
+func testLeasesCountForTheirCaller(t *testing.T) {
 	c := newTenantCluster(t, 1, DurabilityMemory)
 	n := c.nodes[0]
 	n.ledger.SetSize(admission.Leases, 4)

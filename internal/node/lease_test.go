@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // attach puts keys with a lease, from a node.
@@ -42,8 +43,9 @@ func (c *testCluster) awaitEnd(i int, id kv.LeaseID) time.Time {
 
 // A lease that is not kept alive expires. Its keys, in several shards, are deleted at
 // one revision.
-func TestALeaseExpires(t *testing.T) {
-	t.Parallel()
+func TestALeaseExpires(t *testing.T) { virtual.Test(t, testALeaseExpires) }
+
+func testALeaseExpires(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{Shards: 4}, Config{Durability: DurabilityOS, hooks: steady})
 	c.awaitAll()
 	const ttl = 6 // enough for the puts on a busy machine
@@ -76,8 +78,9 @@ func TestALeaseExpires(t *testing.T) {
 }
 
 // A lease that was kept alive outlives the leader that managed it.
-func TestALeaseOutlivesALeader(t *testing.T) {
-	t.Parallel()
+func TestALeaseOutlivesALeader(t *testing.T) { virtual.Test(t, testALeaseOutlivesALeader) }
+
+func testALeaseOutlivesALeader(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	leader := int(c.status(0).Shards[0].Leader) - 1

@@ -8,11 +8,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStanding: all nodes agree on who leads the system shard.
-func TestStanding(t *testing.T) {
-	t.Parallel()
+func TestStanding(t *testing.T) { virtual.Test(t, testStanding) }
+
+func testStanding(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory})
 	for i := range c.nodes {
 		c.awaitReady(i)
@@ -43,8 +45,9 @@ func TestMaintainer(t *testing.T) {
 
 // TestMoveLeader: a node's leaderships move to another node where that has a replica,
 // and stay there.
-func TestMoveLeader(t *testing.T) {
-	t.Parallel()
+func TestMoveLeader(t *testing.T) { virtual.Test(t, testMoveLeader) }
+
+func testMoveLeader(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Shards: 3, SplitAt: [][]byte{{'g'}, {'p'}}},
 		Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()

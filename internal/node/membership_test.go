@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // heldFlush is an engine for one flush, which closes begun and then waits for released.
@@ -81,8 +82,9 @@ func TestStatusDoesNotWaitForFlush(t *testing.T) {
 
 // TestSlowGreetingDelaysNobody: while nodes store a new peer, which takes a flush, they go on
 // reading messages and ticking their workers.
-func TestSlowGreetingDelaysNobody(t *testing.T) {
-	t.Parallel()
+func TestSlowGreetingDelaysNobody(t *testing.T) { virtual.Test(t, testSlowGreetingDelaysNobody) }
+
+func testSlowGreetingDelaysNobody(t *testing.T) {
 	c := newGreetedCluster(t)
 	for _, n := range c.nodes {
 		defer c.holdInFlush(n)()
@@ -109,8 +111,9 @@ func TestSlowGreetingDelaysNobody(t *testing.T) {
 
 // Greetings that find the queue full are dropped, so that the node goes on reading messages. It
 // learns of its peers all the same, since they greet again.
-func TestFullQueueOfGreetings(t *testing.T) {
-	t.Parallel()
+func TestFullQueueOfGreetings(t *testing.T) { virtual.Test(t, testFullQueueOfGreetings) }
+
+func testFullQueueOfGreetings(t *testing.T) {
 	c := newGreetedCluster(t)
 	n := c.nodes[0]
 	release := c.holdInFlush(n)

@@ -8,12 +8,14 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestMetrics collects from a cluster under load, through a registry that refuses
 // undeclared, inconsistent or repeated metrics.
-func TestMetrics(t *testing.T) {
-	t.Parallel()
+func TestMetrics(t *testing.T) { virtual.Test(t, testMetrics) }
+
+func testMetrics(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityMemory)
 	for i := range 3 {
 		c.awaitReady(i)

@@ -12,10 +12,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestStuckWorkerIsNamedByAllNodes(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStuckWorkerIsNamedByAllNodes)
+}
+
+func testStuckWorkerIsNamedByAllNodes(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	stuck := make(chan struct{})

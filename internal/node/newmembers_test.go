@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // A node was down while another one took the place of a member. These two are the majority that is
@@ -13,8 +14,7 @@ func TestMajorityWithMemberThatJoinedMeanwhile(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	t.Parallel()
 	for name, moves := range map[string]bool{"it is dialled": false, "it has --join": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c, _ := newListedCluster(t)
 			c.put(0, "a", "1")
 			c.stop(2)

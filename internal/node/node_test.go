@@ -20,7 +20,7 @@ import (
 
 // testsAtOnce is how many tests run at the same time, unless -parallel says otherwise.
 // They wait for elections, timeouts and disks more than they compute.
-const testsAtOnce = "4"
+const testsAtOnce = "6"
 
 func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
@@ -223,7 +223,10 @@ func TestOneNodeIsReadyAtOnce(t *testing.T) {
 }
 
 func TestThreeNodesServeOnEachOther(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testThreeNodesServeOnEachOther)
+}
+
+func testThreeNodesServeOnEachOther(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{Shards: 4}, Config{Durability: DurabilitySync, hooks: steady})
 	for i := range 3 {
 		c.awaitReady(i)

@@ -20,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // copyOf stops a node, and returns a copy of its directory.
@@ -48,8 +49,9 @@ func (c *testCluster) awaitFailure(i int, cause error, advice string) {
 }
 
 // TestOldCopyFailsWithAdvice: the node stops in order, and the others go on.
-func TestOldCopyFailsWithAdvice(t *testing.T) {
-	t.Parallel()
+func TestOldCopyFailsWithAdvice(t *testing.T) { virtual.Test(t, testOldCopyFailsWithAdvice) }
+
+func testOldCopyFailsWithAdvice(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	old := c.copyOf(2)
@@ -85,7 +87,10 @@ func TestFailureAmidAComparison(t *testing.T) {
 
 // TestOtherHistoryFailsWithAdvice: two nodes go on from old copies, then the third comes back.
 func TestOtherHistoryFailsWithAdvice(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testOtherHistoryFailsWithAdvice)
+}
+
+func testOtherHistoryFailsWithAdvice(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	var old [2]string
@@ -139,8 +144,9 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 
 // TestRestartBeforeTheRebuild: a node ends after it has found another history, and before it has
 // found a majority. Its next start goes on from there, unless a recovery has begun.
-func TestRestartBeforeTheRebuild(t *testing.T) {
-	t.Parallel()
+func TestRestartBeforeTheRebuild(t *testing.T) { virtual.Test(t, testRestartBeforeTheRebuild) }
+
+func testRestartBeforeTheRebuild(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.put(2, "a", "1")

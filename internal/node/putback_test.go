@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // setAside stops a node and sets its directory aside.
@@ -62,8 +63,9 @@ func (c *testCluster) awaitRole(i int, role wire.Role) {
 // TestLastButOneCopyComesBack sets two of three directories aside, as people do by
 // hand: nothing can be written. With the second directory put back there are two
 // copies, and the third node gets its own from them.
-func TestLastButOneCopyComesBack(t *testing.T) {
-	t.Parallel()
+func TestLastButOneCopyComesBack(t *testing.T) { virtual.Test(t, testLastButOneCopyComesBack) }
+
+func testLastButOneCopyComesBack(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 50)
@@ -106,9 +108,10 @@ func TestLastButOneCopyComesBack(t *testing.T) {
 // n1 is down, n3's directory is set aside and a new one started: shards with a majority
 // replace their copy on n3, the others need it. Once put back, the old directory
 // provides these copies.
-func TestPartOfADirectoryComesBack(t *testing.T) {
+func TestPartOfADirectoryComesBack(t *testing.T) { virtual.Test(t, testPartOfADirectoryComesBack) }
+
+func testPartOfADirectoryComesBack(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 4, Cluster{Shards: 4, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.load(0, 100)
@@ -151,8 +154,9 @@ func TestPartOfADirectoryComesBack(t *testing.T) {
 
 // TestTwoDirectoriesComeBack: only n3's directory knows the one that n2 had meanwhile, and it is
 // set aside itself when n2's comes back. When it comes back too, n2 must go on.
-func TestTwoDirectoriesComeBack(t *testing.T) {
-	t.Parallel()
+func TestTwoDirectoriesComeBack(t *testing.T) { virtual.Test(t, testTwoDirectoriesComeBack) }
+
+func testTwoDirectoriesComeBack(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	putBack := func(i int, aside string) {
 		t.Helper()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestReadyWithShardsOfSplits: a node that returns empty is ready only with all its shards, also
@@ -15,8 +16,7 @@ func TestReadyWithShardsOfSplits(t *testing.T) {
 	for name, test := range map[string]struct{ nodes, emptied int }{
 		"with the system shard": {3, 0}, "without it": {4, 3},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c := newClusterOf(t, test.nodes, Cluster{Shards: 2, Replicas: 3}, Config{
 				Durability: DurabilityMemory, SnapshotRate: 1 << 20,
 			})

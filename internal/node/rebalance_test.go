@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // awaitShares waits until the nodes' numbers of copies and leaderships, as the leaders
@@ -49,9 +50,10 @@ func (c *testCluster) awaitShares(what string, fits func(copies, leads []int) bo
 
 // TestLostNodeIsReplaced: nobody reaches a node any more, and a spare one gets its
 // copies. When it comes back it is spare itself.
-func TestLostNodeIsReplaced(t *testing.T) {
+func TestLostNodeIsReplaced(t *testing.T) { virtual.Test(t, testLostNodeIsReplaced) }
+
+func testLostNodeIsReplaced(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{Shards: 1},
 		Config{Durability: DurabilityOS, ReplaceAfter: 8 * time.Second})
 	c.awaitAll()
@@ -88,9 +90,10 @@ func TestLostNodeIsReplaced(t *testing.T) {
 
 // TestNewNodesGetShards: two nodes join a cluster of several shards, and get copies and
 // leaders.
-func TestNewNodesGetShards(t *testing.T) {
+func TestNewNodesGetShards(t *testing.T) { virtual.Test(t, testNewNodesGetShards) }
+
+func testNewNodesGetShards(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newTestCluster(t, 3, 5, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 100)
@@ -207,8 +210,9 @@ func TestLossNeedsCopies(t *testing.T) {
 }
 
 // A learner of the system shard names its last leader for ever, also one that is down.
-func TestLossesEndWithTheirLeader(t *testing.T) {
-	t.Parallel()
+func TestLossesEndWithTheirLeader(t *testing.T) { virtual.Test(t, testLossesEndWithTheirLeader) }
+
+func testLossesEndWithTheirLeader(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	n := c.nodes[0]

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // The leases of TestRecoveryRepairsLeases, by what the system shard loses of them.
@@ -43,8 +44,7 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 			c.start(2)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c := newClusterOf(t, 3, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("m")}},
 				Config{Durability: DurabilityOS})
 			c.awaitAll()

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 const tenantLease kv.LeaseID = 7
@@ -120,8 +121,7 @@ func TestRecoverTenants(t *testing.T) {
 			return err
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, name, func(t *testing.T) {
 			c := newTenantCluster(t, 2, DurabilityOS)
 			n := c.nodes[0]
 			a, b := addTenant(t, n, 0), addTenant(t, n, 0)
@@ -149,7 +149,10 @@ func TestRecoverTenants(t *testing.T) {
 
 // The last replica of the system shard has missed a map that n4 has: that of an unfinished claim.
 func TestRecoverFromStaleSystemShard(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRecoverFromStaleSystemShard)
+}
+
+func testRecoverFromStaleSystemShard(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Replicas: 3}, Config{Durability: DurabilityOS, hooks: steady})
 	c.awaitAll()
 	addTenant(t, c.nodes[0], 0)
@@ -180,8 +183,9 @@ func TestRecoverFromStaleSystemShard(t *testing.T) {
 }
 
 // The node would wait for n4, until a second command names that too.
-func TestRecoverNamesMoreLostNodes(t *testing.T) {
-	t.Parallel()
+func TestRecoverNamesMoreLostNodes(t *testing.T) { virtual.Test(t, testRecoverNamesMoreLostNodes) }
+
+func testRecoverNamesMoreLostNodes(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.awaitApplied()

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // all returns all keys with their revisions, as a node reads them.
@@ -33,8 +34,9 @@ func (c *testCluster) all(i int) []kv.KeyValue {
 // TestRecover: two of three nodes are lost for good. The third continues alone with all
 // data, others join it, and the lost ones can't come back. Before that, the recovery is
 // interrupted at each step.
-func TestRecover(t *testing.T) {
-	t.Parallel()
+func TestRecover(t *testing.T) { virtual.Test(t, testRecover) }
+
+func testRecover(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 200)
@@ -105,8 +107,9 @@ func TestRecover(t *testing.T) {
 
 // TestRecoverWithoutAllShards: the remaining node has no copy of some shards. They
 // start empty, and so does one of which it has only leftover data.
-func TestRecoverWithoutAllShards(t *testing.T) {
-	t.Parallel()
+func TestRecoverWithoutAllShards(t *testing.T) { virtual.Test(t, testRecoverWithoutAllShards) }
+
+func testRecoverWithoutAllShards(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.load(0, 100)

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // awaitFailure waits for the failure of a node, and returns it.
@@ -51,8 +52,9 @@ func (c *testCluster) awaitRefusal(cfg Config) string {
 }
 
 // TestFourthNodeIsRefused starts a node whose members are the cluster's and itself.
-func TestFourthNodeIsRefused(t *testing.T) {
-	t.Parallel()
+func TestFourthNodeIsRefused(t *testing.T) { virtual.Test(t, testFourthNodeIsRefused) }
+
+func testFourthNodeIsRefused(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	cfg := c.configs[0]
@@ -70,8 +72,9 @@ func TestFourthNodeIsRefused(t *testing.T) {
 
 // TestNameThatIsTaken starts a second n1 elsewhere, as a copied file of settings does.
 // It must not take the place of the first, whose data would be given up for lost.
-func TestNameThatIsTaken(t *testing.T) {
-	t.Parallel()
+func TestNameThatIsTaken(t *testing.T) { virtual.Test(t, testNameThatIsTaken) }
+
+func testNameThatIsTaken(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 10)
@@ -96,8 +99,9 @@ func TestNameThatIsTaken(t *testing.T) {
 
 // TestCopyOfRunningNode starts a copy of n1's directory with the same settings, as a cloned machine
 // does. It stops, also if the peers that refuse it are no majority.
-func TestCopyOfRunningNode(t *testing.T) {
-	t.Parallel()
+func TestCopyOfRunningNode(t *testing.T) { virtual.Test(t, testCopyOfRunningNode) }
+
+func testCopyOfRunningNode(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.stop(0)
@@ -117,8 +121,9 @@ func TestCopyOfRunningNode(t *testing.T) {
 }
 
 // A node that was down may miss the map in which it is leaving, and get the one without it.
-func TestNodeFindsItselfGone(t *testing.T) {
-	t.Parallel()
+func TestNodeFindsItselfGone(t *testing.T) { virtual.Test(t, testNodeFindsItselfGone) }
+
+func testNodeFindsItselfGone(t *testing.T) {
 	c := newTestCluster(t, 2, 1, DurabilityOS)
 	c.awaitAll()
 	c.stop(0)

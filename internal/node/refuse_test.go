@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStartRefuses starts a node with something that must not be accepted, and
@@ -172,7 +173,10 @@ func TestSecondProcess(t *testing.T) {
 // TestForeignClusterIsNotTalkedTo starts a node with another token: it must not become
 // part of the cluster.
 func TestForeignClusterIsNotTalkedTo(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testForeignClusterIsNotTalkedTo)
+}
+
+func testForeignClusterIsNotTalkedTo(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityMemory)
 	c.awaitAll()
 	c.stop(2)

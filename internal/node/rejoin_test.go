@@ -17,12 +17,14 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestDeletedDirectoryRejoins deletes a node's directory. The node must rejoin as a new
 // replica, first as a learner, and end with the same data.
-func TestDeletedDirectoryRejoins(t *testing.T) {
-	t.Parallel()
+func TestDeletedDirectoryRejoins(t *testing.T) { virtual.Test(t, testDeletedDirectoryRejoins) }
+
+func testDeletedDirectoryRejoins(t *testing.T) {
 	c := newTestCluster(t, 3, 3, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 200)
@@ -70,8 +72,9 @@ func TestReadyWithoutShards(t *testing.T) {
 }
 
 // TestSecondReplacement deletes a replacement's directory too.
-func TestSecondReplacement(t *testing.T) {
-	t.Parallel()
+func TestSecondReplacement(t *testing.T) { virtual.Test(t, testSecondReplacement) }
+
+func testSecondReplacement(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityMemory)
 	c.awaitAll()
 	c.load(0, 20)
@@ -91,8 +94,9 @@ func TestSecondReplacement(t *testing.T) {
 
 // TestFarBehind stops a node until the others have truncated the entries that it lacks.
 // It stays a member, and gets a snapshot.
-func TestFarBehind(t *testing.T) {
-	t.Parallel()
+func TestFarBehind(t *testing.T) { virtual.Test(t, testFarBehind) }
+
+func testFarBehind(t *testing.T) {
 	bounds := replica.DefaultBounds()
 	bounds.LogKeepEntries, bounds.LogKeepBytes = 5, 1
 	c := newClusterOf(t, 3, Cluster{Shards: 3}, Config{

@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // restartAs restarts a node with a name, and waits until its directory has that.
@@ -79,8 +80,7 @@ func relist(cfg *Config, from, to string) {
 func TestRename(t *testing.T) {
 	t.Parallel()
 	for _, relisted := range []bool{false, true} {
-		t.Run(fmt.Sprint("relisted=", relisted), func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, fmt.Sprint("relisted=", relisted), func(t *testing.T) {
 			c := newTestCluster(t, 3, 2, DurabilityOS)
 			c.awaitAll()
 			c.load(0, 20)
@@ -122,8 +122,9 @@ func TestRename(t *testing.T) {
 
 // TestRenameSingleNode: it keeps its data, still refuses to serve the clients of another
 // cluster, and is recovered with its new name.
-func TestRenameSingleNode(t *testing.T) {
-	t.Parallel()
+func TestRenameSingleNode(t *testing.T) { virtual.Test(t, testRenameSingleNode) }
+
+func testRenameSingleNode(t *testing.T) {
 	c, other := newTestCluster(t, 1, 1, DurabilityOS), newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitReady(0)
 	other.awaitReady(0)
@@ -156,8 +157,9 @@ func TestRenameSingleNode(t *testing.T) {
 }
 
 // TestRenameRefusesWrongTurns: the directory of another member, and a copy of one.
-func TestRenameRefusesWrongTurns(t *testing.T) {
-	t.Parallel()
+func TestRenameRefusesWrongTurns(t *testing.T) { virtual.Test(t, testRenameRefusesWrongTurns) }
+
+func testRenameRefusesWrongTurns(t *testing.T) {
 	c := planCluster(t, 3, Cluster{}, Config{Durability: DurabilityOS})
 	c.start(2)
 	c.stop(2)
@@ -197,7 +199,10 @@ func TestRenameRefusesWrongTurns(t *testing.T) {
 // TestRenameToNameTakenMeanwhile: the directory does not know the member whose name the node
 // is started with. The node stops, and the cluster keeps its name.
 func TestRenameToNameTakenMeanwhile(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRenameToNameTakenMeanwhile)
+}
+
+func testRenameToNameTakenMeanwhile(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.restartAs(0, "a")
@@ -271,8 +276,7 @@ func TestRenameIsInterrupted(t *testing.T) {
 	}
 	for step, interrupt := range steps {
 		for _, name := range []string{"n1", "z"} {
-			t.Run(step+", as "+name, func(t *testing.T) {
-				t.Parallel()
+			virtual.Run(t, step+", as "+name, func(t *testing.T) {
 				c := newTestCluster(t, 3, 1, DurabilityOS)
 				c.awaitAll()
 				interrupt(c)

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // etcdOriginal returns an etcd snapshot of a cluster, taken while clients wrote, and
@@ -132,8 +133,7 @@ func TestRestoreFromEtcd(t *testing.T) {
 		shapes = map[int]int{1: 2}
 	}
 	for nodes, shards := range shapes {
-		t.Run(fmt.Sprintf("%d nodes, %d shards", nodes, shards), func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, fmt.Sprintf("%d nodes, %d shards", nodes, shards), func(t *testing.T) {
 			c := planCluster(t, nodes, Cluster{Shards: shards}, Config{Durability: DurabilityOS})
 			var made repair.Restoration
 			for i := range nodes {
@@ -172,9 +172,10 @@ func TestRestoreFromEtcd(t *testing.T) {
 }
 
 // TestRestoreFromEtcdWithBump: revisions are skipped, and the older ones are compacted.
-func TestRestoreFromEtcdWithBump(t *testing.T) {
+func TestRestoreFromEtcdWithBump(t *testing.T) { virtual.Test(t, testRestoreFromEtcdWithBump) }
+
+func testRestoreFromEtcdWithBump(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	file, want := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{Shards: 2}, Config{Durability: DurabilityOS})
 	made := c.restore(0, original{file: file}, repair.Backup{Bump: 1000})
@@ -195,8 +196,9 @@ func TestRestoreFromEtcdWithBump(t *testing.T) {
 }
 
 // TestDamagedEtcdSnapshot: it is refused, and no directory created.
-func TestDamagedEtcdSnapshot(t *testing.T) {
-	t.Parallel()
+func TestDamagedEtcdSnapshot(t *testing.T) { virtual.Test(t, testDamagedEtcdSnapshot) }
+
+func testDamagedEtcdSnapshot(t *testing.T) {
 	file, _ := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	file[len(file)/2] ^= 1
@@ -211,9 +213,10 @@ func TestDamagedEtcdSnapshot(t *testing.T) {
 
 // TestStoppedRestoreFromEtcd: a restore can be stopped after it has read the file, and
 // repeated.
-func TestStoppedRestoreFromEtcd(t *testing.T) {
+func TestStoppedRestoreFromEtcd(t *testing.T) { virtual.Test(t, testStoppedRestoreFromEtcd) }
+
+func testStoppedRestoreFromEtcd(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	file, _ := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	_, err := Restore(c.configs[0], repair.Backup{

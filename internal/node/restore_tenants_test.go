@@ -11,10 +11,12 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-func TestRestoreTenantsOnMoreNodes(t *testing.T) {
-	t.Parallel()
+func TestRestoreTenantsOnMoreNodes(t *testing.T) { virtual.Test(t, testRestoreTenantsOnMoreNodes) }
+
+func testRestoreTenantsOnMoreNodes(t *testing.T) {
 	ctx, old := t.Context(), newTenantCluster(t, 1, DurabilityMemory).nodes[0]
 	putInto(t, old, "k", "default")
 	var tables auth.Tables

@@ -22,6 +22,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // original is a backup of a cluster, and its contents.
@@ -168,15 +169,13 @@ func TestRestoreWithoutUsers(t *testing.T) {
 func TestRestoreIntoOtherShapes(t *testing.T) {
 	t.Parallel()
 	o := takeOriginal(t)
-	t.Run("1 node, 1 shard", func(t *testing.T) {
-		t.Parallel()
+	virtual.Run(t, "1 node, 1 shard", func(t *testing.T) {
 		began := time.Now()
 		c := restoredCluster(t, o, 1, Cluster{Shards: 1}, repair.Backup{})
 		c.equals(o, o.sum.Revision+1)
 		c.hasLeases(o, began)
 	})
-	t.Run("3 nodes, 8 shards", func(t *testing.T) {
-		t.Parallel()
+	virtual.Run(t, "3 nodes, 8 shards", func(t *testing.T) {
 		began := time.Now()
 		c := restoredCluster(t, o, 3, Cluster{Shards: 8}, repair.Backup{Bump: 1000})
 		c.equals(o, o.sum.Revision+1000)
@@ -184,8 +183,7 @@ func TestRestoreIntoOtherShapes(t *testing.T) {
 		c.sameEverywhere()
 		c.checkStopped()
 	})
-	t.Run("5 nodes of which some hold nothing, other splits", func(t *testing.T) {
-		t.Parallel()
+	virtual.Run(t, "5 nodes of which some hold nothing, other splits", func(t *testing.T) {
 		c := restoredCluster(t, o, 5, Cluster{
 			Shards: 3, SplitAt: [][]byte{{0x10}, {0xf0, 0}}, Replicas: 1,
 		}, repair.Backup{})
@@ -297,8 +295,9 @@ func countOn(kvs []kv.KeyValue, id kv.LeaseID) int {
 
 // TestBackupOutlivesANode stops a node, which leads some shards, during a backup
 // through another node.
-func TestBackupOutlivesANode(t *testing.T) {
-	t.Parallel()
+func TestBackupOutlivesANode(t *testing.T) { virtual.Test(t, testBackupOutlivesANode) }
+
+func testBackupOutlivesANode(t *testing.T) {
 	c := newTestCluster(t, 3, 4, DurabilityMemory)
 	c.awaitAll()
 	c.load(0, 300)
@@ -333,7 +332,10 @@ func TestBackupOutlivesANode(t *testing.T) {
 
 // TestRestoredVersionsAreCollected overwrites restored keys, and compacts.
 func TestRestoredVersionsAreCollected(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRestoredVersionsAreCollected)
+}
+
+func testRestoredVersionsAreCollected(t *testing.T) {
 	o := takeOriginal(t)
 	c := restoredCluster(t, o, 1, Cluster{Shards: 2}, repair.Backup{})
 	var last kv.Revision
@@ -373,8 +375,11 @@ func (c *testCluster) versions(i int) int {
 // TestRestoredNodeLosesItsDirectory makes a restored node rejoin: with the token and an
 // empty directory, restored again, and with an empty directory and the address of another.
 func TestRestoredNodeLosesItsDirectory(t *testing.T) {
+	virtual.Test(t, testRestoredNodeLosesItsDirectory)
+}
+
+func testRestoredNodeLosesItsDirectory(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	o := takeOriginal(t)
 	c := restoredCluster(t, o, 3, Cluster{Shards: 2}, repair.Backup{})
 	c.load(0, 100)
@@ -410,7 +415,10 @@ func TestRestoredNodeLosesItsDirectory(t *testing.T) {
 // TestNodesOfOtherBackupsAreNoCluster starts nodes with different backups, and one with
 // none.
 func TestNodesOfOtherBackupsAreNoCluster(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testNodesOfOtherBackupsAreNoCluster)
+}
+
+func testNodesOfOtherBackupsAreNoCluster(t *testing.T) {
 	o := takeOriginal(t)
 	other := o
 	other.file = emptyBackup(t)
@@ -451,7 +459,10 @@ func emptyBackup(t *testing.T) []byte {
 // TestUnrestoredNodeFoundsNothing starts nodes with the token of a restored
 // cluster and empty directories.
 func TestUnrestoredNodeFoundsNothing(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testUnrestoredNodeFoundsNothing)
+}
+
+func testUnrestoredNodeFoundsNothing(t *testing.T) {
 	for size := range 2 {
 		c := planCluster(t, size+1, Cluster{Token: tokenPrefix + strings.Repeat("1", 32)},
 			Config{Durability: DurabilityOS})

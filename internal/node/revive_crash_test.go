@@ -17,13 +17,15 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
 // none. After another call the node serves all keys.
-func TestRecoverShardsIsKilled(t *testing.T) {
+func TestRecoverShardsIsKilled(t *testing.T) { virtual.Test(t, testRecoverShardsIsKilled) }
+
+func testRecoverShardsIsKilled(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.load(0, 20)
@@ -86,7 +88,10 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 // would take for its own. So wherever it is killed, a directory with one is recovered or refused.
 // A second recovery can't leave out such a shard.
 func TestKilledRecoveryDoesNotStart(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testKilledRecoveryDoesNotStart)
+}
+
+func testKilledRecoveryDoesNotStart(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.put(0, "a", "1")
@@ -162,8 +167,9 @@ func entriesAndLost(t *testing.T, files vfs.FS, dir string) (entries uint64, los
 
 // TestRecoverShardsOfKilledNode: one node has become three, and all are killed. The engine of the
 // first still has it as the only voter, and that of the last has it as a learner.
-func TestRecoverShardsOfKilledNode(t *testing.T) {
-	t.Parallel()
+func TestRecoverShardsOfKilledNode(t *testing.T) { virtual.Test(t, testRecoverShardsOfKilledNode) }
+
+func testRecoverShardsOfKilledNode(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	c := newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 3}, Config{hooks: testHooks{fs: disk}})
 	c.awaitReady(0)
@@ -212,8 +218,9 @@ func TestRecoverShardsOfKilledNode(t *testing.T) {
 
 // TestRecoverAgainAfterKill: a node is killed before its engine has the revisions that it has
 // assigned since a recovery. Those after the next recovery are higher.
-func TestRecoverAgainAfterKill(t *testing.T) {
-	t.Parallel()
+func TestRecoverAgainAfterKill(t *testing.T) { virtual.Test(t, testRecoverAgainAfterKill) }
+
+func testRecoverAgainAfterKill(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
 	c.put(0, "a", "1")

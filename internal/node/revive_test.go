@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // recoverShards stops a node, recovers shards there, and starts it again.
@@ -97,8 +98,9 @@ func (c *testCluster) awaitDeclaredLost(i int, want ...string) {
 
 // TestRecoverShards: two of five nodes are lost, and with them the majority of the system
 // shard and of two others. No node has all keys, and yet none is lost.
-func TestRecoverShards(t *testing.T) {
-	t.Parallel()
+func TestRecoverShards(t *testing.T) { virtual.Test(t, testRecoverShards) }
+
+func testRecoverShards(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.load(0, 100)
@@ -143,8 +145,9 @@ func TestRecoverShards(t *testing.T) {
 
 // TestRecoverOneOfTwoCopies: three of five copies are lost. The operator chooses one of
 // the others, which replaces the second. Then the lost nodes can be removed.
-func TestRecoverOneOfTwoCopies(t *testing.T) {
-	t.Parallel()
+func TestRecoverOneOfTwoCopies(t *testing.T) { virtual.Test(t, testRecoverOneOfTwoCopies) }
+
+func testRecoverOneOfTwoCopies(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	c.awaitAll()
 	c.awaitReady(c.join("n5"))
@@ -209,7 +212,10 @@ func TestRecoverRefusesWrongTurns(t *testing.T) {
 // TestRecoverLeavesReplacedCopies: a node was replaced while it was down, and nobody is left
 // to tell it. Its old copies must not take the place of the current ones.
 func TestRecoverLeavesReplacedCopies(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRecoverLeavesReplacedCopies)
+}
+
+func testRecoverLeavesReplacedCopies(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.awaitReady(c.join("n4"))
@@ -247,8 +253,11 @@ func TestRecoverLeavesReplacedCopies(t *testing.T) {
 // TestRecoverRefusesUnmetDirectory: n1 got another directory while n5 was down. After a recovery
 // on n5 that directory stops, although n5 has never met it. A new one takes its place.
 func TestRecoverRefusesUnmetDirectory(t *testing.T) {
+	virtual.Test(t, testRecoverRefusesUnmetDirectory)
+}
+
+func testRecoverRefusesUnmetDirectory(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	replaceFirst := func() {
 		c.stop(0)

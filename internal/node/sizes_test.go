@@ -10,13 +10,15 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestGrownShardsAreSplit: shards are split into halves until they are small enough,
 // and then no more. Once their keys are deleted they are merged.
-func TestGrownShardsAreSplit(t *testing.T) {
+func TestGrownShardsAreSplit(t *testing.T) { virtual.Test(t, testGrownShardsAreSplit) }
+
+func testGrownShardsAreSplit(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	// The values stay in tables: the sizes of those in blob files are known only to a MiB.
 	const limit, keys, valueBytes = 2 << 20, 3200, 1000
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
@@ -70,8 +72,11 @@ func TestGrownShardsAreSplit(t *testing.T) {
 // TestShardIsSplitAmongFewLargeKeys: nearly all bytes are in the versions of four neighbouring
 // keys, among many small ones.
 func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
+	virtual.Test(t, testShardIsSplitAmongFewLargeKeys)
+}
+
+func testShardIsSplitAmongFewLargeKeys(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
 		Durability:     DurabilityOS,
 		AutoSplitBytes: 1 << 20, ReplaceAfter: time.Second,
@@ -101,9 +106,10 @@ func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
 
 // TestBusyShardIsSplit: a small shard with many writes is split in the middle of them, and
 // the parts get different leaders.
-func TestBusyShardIsSplit(t *testing.T) {
+func TestBusyShardIsSplit(t *testing.T) { virtual.Test(t, testBusyShardIsSplit) }
+
+func testBusyShardIsSplit(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	t.Parallel()
 	c := newClusterOf(t, 2, Cluster{Shards: 1, Replicas: 1}, Config{
 		Durability:     DurabilityOS,
 		AutoSplitBytes: 1 << 30, AutoSplitLoad: 10, ReplaceAfter: 10 * time.Second,

@@ -12,12 +12,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestLogForSnapshotIsBounded: a shard is written faster than it is copied. Its log is kept for
 // the receiver while the disk has room for it, and no longer.
-func TestLogForSnapshotIsBounded(t *testing.T) {
-	t.Parallel()
+func TestLogForSnapshotIsBounded(t *testing.T) { virtual.Test(t, testLogForSnapshotIsBounded) }
+
+func testLogForSnapshotIsBounded(t *testing.T) {
 	bounds := replica.DefaultBounds()
 	bounds.LogKeepBytes = 64 << 10
 	checks := make(chan struct{})

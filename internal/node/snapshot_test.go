@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // tableGate makes the creation of tables in a directory wait, from hold to release.
@@ -52,7 +53,10 @@ func (g *tableGate) isWaiting() error {
 // TestSnapshotFlushesBesideTheLog: the installation of a snapshot needs a flush. While that
 // takes long, the node goes on saving the entries of other shards.
 func TestSnapshotFlushesBesideTheLog(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testSnapshotFlushesBesideTheLog)
+}
+
+func testSnapshotFlushesBesideTheLog(t *testing.T) {
 	bounds := replica.DefaultBounds()
 	bounds.LogKeepEntries, bounds.LogKeepBytes = 20, 128<<10
 	c := newClusterOf(t, 3, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("m")}}, Config{

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 const mib = 1 << 20
@@ -47,8 +48,9 @@ func (c *testCluster) setFree(i int, bytes uint64) {
 
 // TestFullDisk: one full disk is one failed node. With two of three, all nodes refuse puts and take
 // deletes, until there is room again.
-func TestFullDisk(t *testing.T) {
-	t.Parallel()
+func TestFullDisk(t *testing.T) { virtual.Test(t, testFullDisk) }
+
+func testFullDisk(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory})
 	c.awaitAll()
 	c.setFree(0, 100*mib)

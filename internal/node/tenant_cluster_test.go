@@ -9,10 +9,14 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestTenantsFollowJoinsAndDrains(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testTenantsFollowJoinsAndDrains)
+}
+
+func testTenantsFollowJoinsAndDrains(t *testing.T) {
 	c := newTenantCluster(t, 3, DurabilityOS)
 	var ids []kv.ShardID
 	for i := range 7 {
@@ -62,7 +66,10 @@ func TestTenantMetrics(t *testing.T) {
 }
 
 func TestRemovedTenantFreesItsSpace(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testRemovedTenantFreesItsSpace)
+}
+
+func testRemovedTenantFreesItsSpace(t *testing.T) {
 	const valueBytes, count = 64 << 10, 128
 	hooks := steady
 	hooks.segmentBytes = 4 * valueBytes

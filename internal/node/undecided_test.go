@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestFirstSettingsAreCorrected starts two of three nodes with a wrong address of the
@@ -41,7 +43,10 @@ func TestFirstSettingsAreCorrected(t *testing.T) {
 
 // TestReplacementFindsItsCluster replaces a lost node, first with a wrong token.
 func TestReplacementFindsItsCluster(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testReplacementFindsItsCluster)
+}
+
+func testReplacementFindsItsCluster(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.put(0, "a", "1")

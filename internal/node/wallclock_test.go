@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // Of two nodes, neither can tell whose clock has jumped.
-func TestNoTimesWhileClocksDiffer(t *testing.T) {
-	t.Parallel()
+func TestNoTimesWhileClocksDiffer(t *testing.T) { virtual.Test(t, testNoTimesWhileClocksDiffer) }
+
+func testNoTimesWhileClocksDiffer(t *testing.T) {
 	c := newTestCluster(t, 2, 1, DurabilityOS)
 	c.awaitAll()
 	var ahead atomic.Int64

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // eightShards splits the keys that randomWrite makes.
@@ -241,7 +242,10 @@ func difference(got, want []string) string {
 
 // An idle watch over all shards causes no write to any log.
 func TestAnIdleWatchAddsNoRaftEntry(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testAnIdleWatchAddsNoRaftEntry)
+}
+
+func testAnIdleWatchAddsNoRaftEntry(t *testing.T) {
 	c := newClusterOf(t, 3, eightShards(), Config{Durability: DurabilityMemory})
 	for i := range c.nodes {
 		c.awaitReady(i)
@@ -424,8 +428,9 @@ func TestStreamsEnd(t *testing.T) {
 }
 
 // A node watches shards that it has no replica of.
-func TestWatchesFromElsewhere(t *testing.T) {
-	t.Parallel()
+func TestWatchesFromElsewhere(t *testing.T) { virtual.Test(t, testWatchesFromElsewhere) }
+
+func testWatchesFromElsewhere(t *testing.T) {
 	c := newClusterOf(t, 4, eightShards(), Config{Durability: DurabilityMemory})
 	for i := range c.nodes {
 		c.awaitReady(i)
