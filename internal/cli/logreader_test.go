@@ -129,6 +129,7 @@ const (
 )
 
 func TestNobodyHasToReadTheLog(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts nodes")
 	}
@@ -172,6 +173,7 @@ func TestNobodyHasToReadTheLog(t *testing.T) {
 // TestACrashWithoutAReader: the process ends, although the runtime would wait until
 // somebody reads the cause.
 func TestACrashWithoutAReader(t *testing.T) {
+	t.Parallel()
 	if testing.Short() || runtime.GOOS != "linux" {
 		t.Skip("starts a node, and looks at its descriptors")
 	}

@@ -41,14 +41,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden texts of scripts anew")
 
-// testsAtOnce is how many scripts run at the same time, unless -parallel says
-// otherwise. They wait for servers more than they compute.
-const testsAtOnce = "4"
-
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
-		panic(err)
-	}
+	suite.RunMoreAtOnce()
 	testscript.Main(m, map[string]func(){
 		"miruvor": func() { os.Exit(Main()) }, "etcd": func() { os.Exit(Main()) },
 	})
@@ -58,6 +52,7 @@ func TestMain(m *testing.M) {
 // node_* run real nodes; the others have a server with a fake store at
 // $MIRUVOR_ENDPOINTS. $PORT1 to $PORT12 are free.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	pattern := "testdata/*.txtar"
 	if !suite.Long() {
 		pattern = "testdata/client_*.txtar"

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -15,17 +14,12 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-// testsAtOnce is how many tests run at the same time, unless -parallel says otherwise.
-// They wait for elections, timeouts and disks more than they compute.
-const testsAtOnce = "6"
-
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
-		panic(err)
-	}
+	suite.RunMoreAtOnce()
 	m.Run()
 }
 

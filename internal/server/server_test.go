@@ -12,7 +12,13 @@ import (
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
+
+func TestMain(m *testing.M) {
+	suite.RunMoreAtOnce()
+	m.Run()
+}
 
 // TestNodeAdmin checks that a node adds and removes others as kv.NodeAdmin promises,
 // through its API.

@@ -12,11 +12,18 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
+
+func TestMain(m *testing.M) {
+	suite.RunMoreAtOnce()
+	m.Run()
+}
 
 // TestConformance checks that the API and the client together behave as kv.Store
 // promises.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	kvtest.Run(t, func(t *testing.T) kv.Store {
 		return serve(t, kvfake.New())
 	})

@@ -22,6 +22,7 @@ const docs = "../../../docs/reference/http-api.md"
 // TestDocsExamples runs the curl commands of the documentation and compares their
 // output.
 func TestDocsExamples(t *testing.T) {
+	t.Parallel()
 	suite.Require(t, "curl")
 	server := httptest.NewUnstartedServer(nil)
 	// Leases do not age, and a watch soon notices that its client has left.

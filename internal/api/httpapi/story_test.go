@@ -52,6 +52,7 @@ import (
 //	stop-watches      ends watches, as if the node stopped
 //	load keys=N       puts keys load/0000 and on in one revision each
 func TestStories(t *testing.T) {
+	t.Parallel()
 	doc := loadDescription(t)
 	files, err := filepath.Glob("testdata/stories/*.txt")
 	if err != nil {

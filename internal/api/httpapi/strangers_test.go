@@ -28,6 +28,7 @@ var forStrangers = []string{
 // those who have not signed in, or is open on purpose. A new route fails here first.
 // The requests are the examples of openapi.json.
 func TestStrangers(t *testing.T) {
+	t.Parallel()
 	store := kvfake.New()
 	users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{BcryptCost: 4})
 	t.Cleanup(users.Close)

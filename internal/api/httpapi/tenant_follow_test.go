@@ -23,6 +23,7 @@ func (f *fakeFollowers) FollowStatuses(context.Context) map[kv.ShardID]*kv.Follo
 }
 
 func TestNoDeletionDuringAPromotion(t *testing.T) {
+	t.Parallel()
 	address, host := newBackupServer(t)
 	root, err := httpclient.New(httpclient.Options{
 		Endpoints: []string{address}, User: "root", Password: "r",

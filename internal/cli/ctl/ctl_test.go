@@ -15,7 +15,13 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
+
+func TestMain(m *testing.M) {
+	suite.RunMoreAtOnce()
+	m.Run()
+}
 
 // inProcess runs a command in this process, and returns its exit code and its output.
 func inProcess(ctx context.Context, args ...string) (code int, out, errs string) {
@@ -40,6 +46,7 @@ func hangs(t *testing.T) (endpoint string, asked <-chan struct{}) {
 
 // A write may time out before it is sent. TestAWriteThatIsNeverAnswered has those that are sent.
 func TestAServerThatNeverAnswers(t *testing.T) {
+	t.Parallel()
 	endpoint, _ := hangs(t)
 	for command, want := range map[string]string{
 		"get a":   "miruvor: request timed out: no answer from ",

@@ -12,6 +12,7 @@ import (
 
 // The first endpoint is frozen. The second tells what it gets.
 func TestDashboardServesOnlyItsLink(t *testing.T) {
+	t.Parallel()
 	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	}))

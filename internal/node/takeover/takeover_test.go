@@ -24,6 +24,11 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
+func TestMain(m *testing.M) {
+	suite.RunMoreAtOnce()
+	m.Run()
+}
+
 // newConfig returns settings that list only the node itself, as kubeadm's first does.
 func newConfig(t *testing.T, name string) *node.Config {
 	return &node.Config{

@@ -16,6 +16,11 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
+func TestMain(m *testing.M) {
+	suite.RunMoreAtOnce()
+	m.Run()
+}
+
 var (
 	only     = flag.String("only", "", "replay only scripts with this in their name")
 	patience = flag.Duration("patience", time.Minute, "how long what a watch tells may take")
@@ -24,6 +29,7 @@ var (
 // TestConformance sends Miruvor the requests recorded with etcd, and compares the
 // responses.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	edges, err := etcdtest.Edges()
 	if err != nil {
 		t.Fatal(err)

@@ -208,6 +208,7 @@ func onControl(
 
 // TestTampersAreNoticed shows that the runner compares all that it should.
 func TestTampersAreNoticed(t *testing.T) {
+	t.Parallel()
 	c, err := cluster.Start(t.Context(), 1, nil, auth.Policy{BcryptCost: auth.BcryptCostMin})
 	if err != nil {
 		t.Fatal(err)

@@ -124,6 +124,7 @@ func (c *cluster) putUntilRefused(most int) int {
 // on request or because it finds out, and has all answered writes once the disk works
 // again.
 func TestDiskFailsUnderProcess(t *testing.T) {
+	t.Parallel()
 	errnos := []syscall.Errno{syscall.EROFS, syscall.EIO}
 	if !suite.Long() {
 		errnos = errnos[:1]
@@ -157,6 +158,7 @@ func TestDiskFailsUnderProcess(t *testing.T) {
 // TestDirectoryIsRenamedUnderProcess renames the directory, or a part of it. The node
 // ends by itself, and has all answered writes once the old name is back.
 func TestDirectoryIsRenamedUnderProcess(t *testing.T) {
+	t.Parallel()
 	for _, part := range []string{"", "log", "engine"} {
 		t.Run("part="+part, func(t *testing.T) { renameUnderProcess(t, part) })
 	}

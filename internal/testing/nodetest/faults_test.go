@@ -68,6 +68,7 @@ func TestStoppedProcesses(t *testing.T) {
 
 // TestRestartOfAll kills all processes at the same time, and restarts them.
 func TestRestartOfAll(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("too slow under the race detector")
 	}

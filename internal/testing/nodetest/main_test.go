@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/cli"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // processVariable makes a process of the test binary run the miruvor command.
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	}
 	keys := os.Getenv(loadVariable)
 	if os.Getenv(processVariable) == "" && keys == "" {
+		suite.RunMoreAtOnce()
 		os.Exit(m.Run())
 	}
 	go func() {

@@ -47,3 +47,14 @@ func Require(t testing.TB, program string) {
 		t.Skip(err)
 	}
 }
+
+// testsAtOnce is above the number of processors of a small machine.
+const testsAtOnce = "6"
+
+// RunMoreAtOnce raises the default of -parallel. TestMain calls it in a package whose tests wait
+// for elections, timeouts and disks more than they compute.
+func RunMoreAtOnce() {
+	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
+		panic(err)
+	}
+}
