@@ -96,8 +96,7 @@ type Status struct {
 	Node    NodeID    `json:"node_id"`
 	Name    string    `json:"name"`
 	Version string    `json:"version"`
-	// Founding is 0 until the node knows it. It can change until all founders have met, or
-	// until all nodes of an earlier release are upgraded.
+	// Founding is 0 until the node knows it. It can change until all founders have met.
 	Founding FoundingID `json:"founding_id,omitempty,string"`
 	// History is that of the cluster's keys. It is zero until the node knows it.
 	History History `json:"history,omitzero"`
@@ -133,7 +132,7 @@ type Status struct {
 	Standbys []Standby `json:"standbys,omitempty"`
 	// Borders are the split keys of the node's shard map, ascending. They are not serialized.
 	Borders [][]byte `json:"-"`
-	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.
+	// MapVersion is the version of the node's shard map.
 	MapVersion uint64 `json:"map_version,omitempty"`
 	// Calls is nil if the node has had none lately, and for users without the role root.
 	Calls *Calls `json:"calls,omitempty"`
@@ -144,7 +143,7 @@ type Status struct {
 type PlacementSettings struct {
 	// Zone is the node's zone label, or "".
 	Zone string `json:"zone,omitempty"`
-	// Replicas is the node's configured replication factor, 0 from nodes of earlier versions.
+	// Replicas is the node's configured replication factor.
 	Replicas int `json:"replicas,omitempty"`
 	// Everywhere is true if every voting member should have every shard. Replicas then
 	// grows with their number.

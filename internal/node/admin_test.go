@@ -92,7 +92,7 @@ func TestChangeOfOldMap(t *testing.T) {
 	}
 }
 
-// A node of an earlier version answers a refresh with its own map, which may be as old.
+// A refresh may bring a map that is as old as the one that was refused.
 func TestChangeEndsIfRefreshBringsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, n := newLaggingAdmin(t)

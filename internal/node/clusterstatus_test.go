@@ -93,7 +93,7 @@ func testAskAll(t *testing.T) {
 	})
 }
 
-// TestNodeThatTellsNoStatus: earlier versions refuse the request.
+// TestNodeThatTellsNoStatus: a refusal is no empty status.
 func TestNodeThatTellsNoStatus(t *testing.T) {
 	if _, err := readStatus(&wire.Response{Code: wire.CodeInvalid}); !errors.Is(err, errNoStatus) {
 		t.Errorf("%v, want %v", err, errNoStatus)

@@ -84,5 +84,5 @@ func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	setRevision(w.Header(), a.lastSeen(r))
 	j.Warning = moved.Warning
 	return answerLine(w, r, http.StatusAccepted,
-		kvjson.MovedShard{ShardMove: j, Unchanged: &moved.Unchanged})
+		kvjson.MovedShard{ShardMove: j, Unchanged: moved.Unchanged})
 }

@@ -38,7 +38,7 @@ func (c *Client) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, err
 func (c *Client) changeBorder(ctx context.Context, path string, at []byte) (kv.ShardChange, error) {
 	var j kvjson.ChangedBorder
 	err := c.exchange(ctx, http.MethodPost, path, kvjson.NewShardStart(0, at), &j)
-	return shardChange(j.ID, j.Unchanged, ""), err
+	return kv.ShardChange{Shard: j.ID, Unchanged: j.Unchanged}, err
 }
 
 // MoveShard implements kv.NodeAdmin.
@@ -49,9 +49,5 @@ func (c *Client) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChan
 		From: strconv.FormatUint(uint64(move.From), 10),
 		To:   strconv.FormatUint(uint64(move.To), 10),
 	}, &j)
-	return shardChange(j.ID, j.Unchanged, j.Warning), err
-}
-
-func shardChange(id kv.ShardID, unchanged *bool, warning string) kv.ShardChange {
-	return kv.ShardChange{Shard: id, Unchanged: unchanged != nil && *unchanged, Warning: warning}
+	return kv.ShardChange{Shard: j.ID, Unchanged: j.Unchanged, Warning: j.Warning}, err
 }

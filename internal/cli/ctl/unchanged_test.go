@@ -57,14 +57,12 @@ func changeWith(t *testing.T, command string, view overview.View, answers ...str
 func TestUnchanged(t *testing.T) {
 	t.Parallel()
 	const (
-		earlier   = `{"id":2}` // the answer of an earlier version
 		changed   = `{"id":2,"unchanged":false}`
 		unchanged = `{"id":2,"unchanged":true}`
 		move      = "move 2 --from n1 --to n2"
 	)
 	whole, split, merging := viewWith(2, 1), viewOfBorder(2, 0), viewOfBorder(2, 1)
-	moved, movesBack := viewWith(2, 2), viewWith(2, 2)
-	movesBack.Shards[1].Nodes = []kv.NodeID{1}
+	moved := viewWith(2, 2)
 	for i, test := range []struct {
 		command string
 		before  overview.View
@@ -73,22 +71,14 @@ func TestUnchanged(t *testing.T) {
 	}{
 		{"split m", whole, []string{unchanged}, true},
 		{"split m", split, []string{changed}, false},
-		{"split m", split, []string{earlier}, true},
-		{"split m", whole, []string{earlier}, false},
-		{"split m", merging, []string{earlier}, false},
 		{"split m --wait", split, []string{timesOut, unchanged}, true},
 		{"split m --wait", whole, []string{timesOut, unchanged}, false},
 		{"split m --wait", merging, []string{timesOut, unchanged}, false},
 		{"merge m", split, []string{unchanged}, true},
 		{"merge m", whole, []string{changed}, false},
-		{"merge m", whole, []string{earlier}, true},
-		{"merge m", split, []string{earlier}, false},
 		{"merge m --wait", whole, []string{timesOut}, true},
 		{move, whole, []string{unchanged}, true},
 		{move, moved, []string{changed}, false},
-		{move, moved, []string{earlier}, true},
-		{move, whole, []string{earlier}, false},
-		{move, movesBack, []string{earlier}, false},
 	} {
 		out := changeWith(t, test.command, test.before, test.answers...)
 		if strings.Contains(out, "unchanged") != test.want || strings.Contains(out, "false") {

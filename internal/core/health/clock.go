@@ -44,8 +44,8 @@ func (t Trust) MayExpire() bool { return t == Agreed }
 type Clock struct {
 	// base is the wall clock less the monotonic one, at the last Read.
 	base time.Duration
-	// offsets has the nodes that have answered since the last jump: nil if they tell no time.
-	offsets map[kv.NodeID]*Offset
+	// offsets has the nodes that have answered since the last jump.
+	offsets map[kv.NodeID]Offset
 	self    kv.NodeID
 	voters  []kv.NodeID
 	// differing counts the last rounds in which some clock was not of a majority.
@@ -66,7 +66,7 @@ func (k *Clock) Read(now wire.Instant, wall int64) (jump time.Duration) {
 	base := time.Duration(wall) - time.Duration(now)
 	jump, k.base = base-k.base, base
 	if k.offsets == nil {
-		k.offsets, jump = map[kv.NodeID]*Offset{}, 0
+		k.offsets, jump = map[kv.NodeID]Offset{}, 0
 	}
 	if jump.Abs() <= ClockTolerance {
 		return 0
@@ -80,27 +80,23 @@ func (k *Clock) Read(now wire.Instant, wall int64) (jump time.Duration) {
 // Correction returns what to add to the wall clock, and what the sum is good for.
 func (k *Clock) Correction() (time.Duration, Trust) { return k.correction, k.trust }
 
-// Answered takes a node's Facts.Wall, or 0 if its release tells none. It was read at some moment
-// of the round trip, so a delay or a pause makes the offset less exact, and never wrong.
+// Answered takes a node's Facts.Wall. It was read at some moment of the round trip, so a
+// delay or a pause makes the offset less exact, and never wrong.
 func (k *Clock) Answered(from kv.NodeID, sent, now wire.Instant, wall int64) {
 	defer k.judge()
-	if wall == 0 {
-		k.offsets[from] = nil
-		return
-	}
 	theirs := time.Duration(wall) - k.base
 	o := Offset{theirs - time.Duration(now), theirs - time.Duration(sent)}
-	if last := k.offsets[from]; last != nil {
+	if last, found := k.offsets[from]; found {
 		if known := last.widened(clockDrift); known.overlaps(o) {
 			o = Offset{max(o.Min, known.Min), min(o.Max, known.Max)}
 		}
 	}
-	k.offsets[from] = &o
+	k.offsets[from] = o
 }
 
 // Round forgets the nodes that are missing, and adds the offsets to the input of Find.
 func (k *Clock) Round(c *Cluster) {
-	maps.DeleteFunc(k.offsets, func(node kv.NodeID, _ *Offset) bool {
+	maps.DeleteFunc(k.offsets, func(node kv.NodeID, _ Offset) bool {
 		return !slices.ContainsFunc(c.Reports, func(r Report) bool {
 			return r.Node == node && !r.Missing
 		})
@@ -124,9 +120,7 @@ func (k *Clock) tolerated() Offsets {
 	}
 	all := Offsets{k.self: Offset{}.widened(slack)}
 	for node, o := range k.offsets {
-		if o != nil {
-			all[node] = o.widened(slack)
-		}
+		all[node] = o.widened(slack)
 	}
 	return all
 }

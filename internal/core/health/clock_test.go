@@ -16,8 +16,8 @@ type clockRig struct {
 	now wire.Instant
 }
 
-// These stand for the offset of a node that is down, and of one whose release tells no time.
-const clockDown, clockUntold time.Duration = 1, 2
+// clockDown stands for the offset of a node that is down.
+const clockDown time.Duration = 1
 
 func (r *clockRig) wall(ahead time.Duration) int64 { return 1e18 + int64(r.now) + int64(ahead) }
 
@@ -34,9 +34,7 @@ func (r *clockRig) rounds(trip time.Duration, ahead ...time.Duration) string {
 	for range clockRounds {
 		r.Read(r.now, r.wall(ahead[0]))
 		for i, d := range ahead {
-			if d == clockUntold {
-				r.Answered(voters[i], 0, 0, 0)
-			} else if i > 0 && d != clockDown {
+			if i > 0 && d != clockDown {
 				r.Answered(voters[i], r.now, r.now+wire.Instant(trip), r.wall(d))
 			}
 		}
@@ -72,7 +70,6 @@ func TestClocks(t *testing.T) {
 		"two nodes":    {ahead{0, far}, 0, Disputed, 0, open},
 		"two are left": {ahead{0, far, clockDown}, 0, Disputed, 0, open},
 		"cut off":      {ahead{0, clockDown, clockDown}, 0, Uncompared, 0, ""},
-		"old releases": {ahead{0, clockUntold, clockUntold}, 0, Agreed, 0, ""},
 	} {
 		var r clockRig
 		found := r.rounds(test.trip, test.ahead...)

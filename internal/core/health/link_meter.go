@@ -105,7 +105,7 @@ func (m *linkMeter) round(to Member) (long bool) {
 }
 
 func (m *linkMeter) answered(now wire.Instant, p Probe, facts *Facts) {
-	if facts == nil || m.facts == nil { // an old release does not tell a restart from an outage
+	if facts == nil || m.facts == nil { // without facts, a restart looks like an outage
 		m.outages, m.usual = window[int64]{}, 0
 	} else if facts.Started != m.facts.Started {
 		*m = linkMeter{restarts: m.restarts, failure: m.failure, last: m.last}

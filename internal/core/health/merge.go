@@ -31,7 +31,7 @@ func Merge(answers []kv.StatusAnswer) (found Findings) {
 				(f.Kind == NodeDown || f.Kind == NodeFailed) && answered[f.Node] {
 				continue
 			}
-			if f.Kind == FileDamaged { // nodes of 0.4.0 report it as degraded
+			if f.Kind == FileDamaged { // the previous release reports it as degraded
 				f.Severity = kv.SeverityFailed
 			}
 			found = append(found, f)

@@ -137,7 +137,7 @@ func (m *Monitor) addLink(now wire.Instant, to kv.NodeID, l *linkMeter) {
 	}
 }
 
-// Answered takes the answer to a probe. facts is nil if the node's release reports none.
+// Answered takes the answer to a probe. facts is nil if the node is still starting.
 func (m *Monitor) Answered(now wire.Instant, p Probe, facts *Facts) {
 	if l := m.links[p.To]; l != nil {
 		l.answered(now, p, facts)

@@ -199,7 +199,7 @@ func votesOn(s *kv.ShardStatus, node kv.NodeID) bool {
 }
 
 // areMeasured reports whether the sizes of the shards are known. Nodes that have just
-// started, and nodes of earlier versions, do not report them.
+// started do not report them.
 func (r *Reports) areMeasured() bool {
 	for _, st := range r.answered {
 		measured := slices.ContainsFunc(st.Shards, func(s kv.ShardStatus) bool {

@@ -208,17 +208,22 @@ func LoggedMaps(
 	if err != nil {
 		return nil, 0, err
 	}
-	visit := func(_ uint64, body []byte) error {
-		in := recordReader{rest: body}
+	// Both kinds are read in one pass, since a log may have them in any order.
+	err = eachEntry(g, &st, func(e *raftpb.Entry) error {
+		data := e.GetData()
+		if e.GetType() != raftpb.EntryNormal || len(data) == 0 ||
+			data[0] != kindMap && data[0] != kindTenantMap {
+			return nil
+		}
+		in := recordReader{rest: data[1:]}
 		in.number()
 		m, err := placement.DecodeMap(in.rest)
-		if last = max(last, m.System.LastTenant); newest == nil || m.NewerThan(newest) {
+		last = max(last, m.System.LastTenant)
+		if newest == nil || m.NewerThan(newest) {
 			newest = &m // of two with one version, the first counts
 		}
 		return err
-	}
-	err = errors.Join(eachUnapplied(g, &st, kindMap, visit),
-		eachUnapplied(g, &st, kindTenantMap, visit))
+	})
 	return newest, last, err
 }
 

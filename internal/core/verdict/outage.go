@@ -28,20 +28,6 @@ func (o Outage) absent(among []kv.NodeID) string {
 	return NameAbsent(names)
 }
 
-// Exists reports whether any member does not run.
-func (o Outage) Exists() bool { return o.absent(nil) != "" }
-
-// ExplainNotReady names the nodes whose unknown versions may have made the system shard refuse a
-// map. The outage must exist.
-func (o Outage) ExplainNotReady(err error) error {
-	if o.Map.IsFirst() {
-		return kv.Because(kv.ErrNotReady, "%s, and the first change of nodes or shards needs "+
-			"all nodes that the cluster began with. Instead of one that is lost, start a node "+
-			"with its name and an empty directory", o.absent(nil))
-	}
-	return fmt.Errorf("%s; %w", o.absent(nil), err)
-}
-
 // ExplainWait names those of some nodes that don't run, if err says that a change of their shards
 // has to wait.
 func (o Outage) ExplainWait(err error, nodes []kv.NodeID) error {

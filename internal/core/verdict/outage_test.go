@@ -20,7 +20,6 @@ func TestOutage(t *testing.T) {
 		got, cause error
 		want       string // "" for the cause alone
 	}{
-		{one.ExplainNotReady(kv.ErrNotReady), kv.ErrNotReady, "c does not answer, and the first"},
 		{two.ExplainWait(kv.ErrTimeout, []kv.NodeID{1, 2}), kv.ErrTimeout, "b does not answer;"},
 		{one.ExplainWait(kv.ErrTimeout, []kv.NodeID{1, 2}), kv.ErrTimeout, ""},
 		{two.ExplainWait(kv.ErrInvalid, []kv.NodeID{1, 2}), kv.ErrInvalid, ""},

@@ -223,9 +223,6 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 		r.compacted(batch.Compacted)
 		return
 	}
-	if batch.From != c.next {
-		c.dropPart() // a node of an earlier release sends the whole revision again
-	}
 	for i := range batch.Events {
 		c.bytes += eventSize(&batch.Events[i].Event)
 	}
@@ -242,16 +239,6 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	}
 	r.advance()
 	r.ask()
-}
-
-// dropPart drops the events of a revision of which only a part has arrived.
-func (c *shardCursor) dropPart() {
-	n := len(c.pending)
-	for n > 0 && c.pending[n-1].KV.ModRevision > c.upTo {
-		n--
-		c.bytes -= eventSize(&c.pending[n].Event)
-	}
-	c.pending = c.pending[:n:n]
 }
 
 // advance passes on the events up to the watermark.

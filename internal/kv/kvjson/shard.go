@@ -37,20 +37,18 @@ type ShardMove struct {
 // ChangedBorder is the answer to a split or a merge, with the shard that has the key afterwards.
 type ChangedBorder struct {
 	ShardStart
-	// Unchanged is true if the change was made or planned before this request. It is nil from
-	// nodes of earlier versions.
-	Unchanged *bool `json:"unchanged"`
+	// Unchanged is true if the change was made or planned before this request.
+	Unchanged bool `json:"unchanged"`
 }
 
 // NewChangedBorder returns the answer to a split or a merge at a key.
 func NewChangedBorder(c kv.ShardChange, key []byte) ChangedBorder {
-	return ChangedBorder{ShardStart: NewShardStart(c.Shard, key), Unchanged: &c.Unchanged}
+	return ChangedBorder{ShardStart: NewShardStart(c.Shard, key), Unchanged: c.Unchanged}
 }
 
 // MovedShard is the answer to a ShardMove.
 type MovedShard struct {
 	ShardMove
-	// Unchanged is true if the move was made or planned before this request. It is nil from
-	// nodes of earlier versions.
-	Unchanged *bool `json:"unchanged"`
+	// Unchanged is true if the move was made or planned before this request.
+	Unchanged bool `json:"unchanged"`
 }

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// Folder is in the data directory. Earlier releases ignore a name with a dot.
+	// Folder is in the data directory. The dot keeps the start from taking it for foreign.
 	Folder = ".replicas"
 	suffix = ".jsonl.gz"
 	// unfinished is the file that is being written. The next Save replaces what a crash leaves.
