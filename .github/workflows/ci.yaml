@@ -5,6 +5,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      steps:
+        description: the arguments of .ci/run
+        type: string
 
 permissions:
   contents: read
@@ -28,4 +32,6 @@ jobs:
           init-shell: none
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
       # It installs packages with apt, and makes network namespaces.
-      - run: sudo env "PATH=$PATH:$RUNNER_TEMP/bin" CI=true .ci/run
+      - run: sudo env "PATH=$PATH:$RUNNER_TEMP/bin" CI=true .ci/run ${STEPS:+"$STEPS"}
+        env:
+          STEPS: ${{ inputs.steps }}

@@ -11,8 +11,13 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
 
+  long:
+    uses: ./.github/workflows/ci.yaml
+    with:
+      steps: long
+
   release:
-    needs: ci
+    needs: [ci, long]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
