@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/survey"
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/eventlog"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -116,7 +117,7 @@ func (c claims) check(ctx context.Context, g *grayFailure, rng *rand.Rand) error
 	if err := errors.Join(c.checkSurvives(ctx, view, name), f.end(ctx, c.cluster)); err != nil {
 		return err
 	}
-	if err := c.await(ctx, forgivenMax, c.isWell); err != nil {
+	if err := c.await(ctx, forgivenMax, c.isWellAfterKills); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
 	}
 	c.observe("all is well again")
@@ -155,6 +156,26 @@ func (c claims) isWell(ctx context.Context) error {
 		return fmt.Errorf("status says %q, and that it survives %d", v.Troubles, v.Survives)
 	}
 	return nil
+}
+
+// isWellAfterKills is isWell, but follows the remedy for a node that was killed so often that it
+// counts as crashing: it stops and starts that node in order.
+func (c claims) isWellAfterKills(ctx context.Context) error {
+	v := c.view(ctx)
+	for i, p := range c.cluster.nodes {
+		crashes := func(f kv.Finding) bool {
+			return f.Kind == health.NodeRestarting && f.Severity == kv.SeverityFailed &&
+				v.NameOf(f.Node) == p.name
+		}
+		if slices.ContainsFunc(v.Findings, crashes) {
+			err := errors.Join(p.Stop(recoveryMax), c.cluster.restart(i, 0))
+			wait(ctx, 3*health.Interval) // until its peers have heard the new process
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return c.isWell(ctx)
 }
 
 // checkEvents asks another node than the faulty one. A wrong clock must not misdate an event.

@@ -302,7 +302,7 @@ groups:
       - alert: MiruvorNodeHangs
         expr: |
           max by (job, cluster, namespace, cluster_id, node, kind) (
-            miruvor_findings{kind=~"disk_full|disk_hung|worker_stuck"}
+            miruvor_findings{kind=~"disk_full|disk_hung|disk_unwritable|worker_stuck"}
               * on (job, cluster, namespace, instance) group_left (cluster_id) miruvor:node
           ) > 0
         for: 1m

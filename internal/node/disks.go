@@ -1,9 +1,13 @@
 package node
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -25,6 +29,8 @@ type disk struct {
 	slow atomic.Int64
 	// used is true if a write has proved the disk since the last call of prove.
 	used atomic.Bool
+	// unwritable is the error of the last proof, if the one before has failed too.
+	unwritable atomic.Pointer[string]
 
 	mu sync.Mutex // guards the fields below
 	// provingSince is the start of the current proof, zero if there is none. took is the duration
@@ -95,12 +101,31 @@ func (d *disk) measure(w health.Writes) health.Writes {
 	return w
 }
 
-// proveDisk writes to a part of the directory now and then, until the node stops.
+// unwritable returns health.Facts.Unwritable.
+func (d *disks) unwritable() string {
+	return *cmp.Or(d.log.unwritable.Load(), d.engine.unwritable.Load(), new(""))
+}
+
+// proveDisk writes to a part of the directory now and then, and creates a file there, until the
+// node stops. A disk that has failed stops the node. Any other error may be mended while it runs.
 func (r *resources) proveDisk(d *disk, part string) {
 	durable := part != datadir.LogDir || r.cfg.Durability != DurabilityOS
-	for sleep(r.stopping, health.ProofInterval) {
-		if err := d.prove(func() error { return r.dir.CheckWritable(part, durable) }); err != nil {
-			r.fail(err)
+	for hasFailed := false; sleep(r.stopping, health.ProofInterval); {
+		err := d.prove(func() error { return r.dir.CheckWritable(part, durable) })
+		if err == nil {
+			err = r.dir.CheckCreates(part)
 		}
+		if err == nil && part == datadir.EngineDir {
+			err = r.dir.CheckCreates("")
+		}
+		switch {
+		case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
+			r.fail(fmt.Errorf("data: %w", err))
+		case err == nil:
+			d.unwritable.Store(nil)
+		case hasFailed: // a single error may be a moment with too many open files
+			d.unwritable.Store(new(brief(err)))
+		}
+		hasFailed = err != nil
 	}
 }

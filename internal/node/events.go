@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -21,6 +23,7 @@ func (n *Node) KeepEvents(events *eventlog.Log) {
 		n.log.Warn("the file of events can't be read, so they are kept in memory", event.Node,
 			"err", err)
 	}
+	n.monitor.crashed.Store(events.Crashed())
 	n.Answer(eventsTopic, events.Answer)
 	n.running.Go(func() { events.Run(n.stopping) })
 }
@@ -63,13 +66,14 @@ func (p eventPeers) Now() (time.Time, bool) {
 }
 
 // logFindings makes events of the findings that begin and end.
-func (n *Node) logFindings(begun, ended health.Findings) {
+func (r *resources) logFindings(begun, ended health.Findings) {
 	for _, f := range ended {
 		switch {
 		case f.Kind != health.NodeDown:
-			n.log.Info(string(f.Kind)+" ends", n.marksOf(f)...)
-		case slices.Contains(eventPeers{n}.Peers(), f.Node): // else it was removed
-			n.log.Info("a node is back", n.marksOf(f)...)
+			r.log.Info(string(f.Kind)+" ends", r.marksOf(f)...)
+		case slices.ContainsFunc(r.nodes(), func(n wire.Node) bool { return n.ID == f.Node }):
+			// A node that is no member any more was removed, and is not back.
+			r.log.Info("a node is back", r.marksOf(f)...)
 		}
 	}
 	for _, f := range begun {
@@ -77,11 +81,16 @@ func (n *Node) logFindings(begun, ended health.Findings) {
 		if f.Kind == health.NodeDown {
 			text = "a node is down"
 		}
-		n.log.Warn(text, append(n.marksOf(f), "cause", f.Cause, "remedy", f.Remedy)...)
+		level := slog.LevelInfo
+		if verdict.IsTrouble(f) {
+			level = slog.LevelWarn
+		}
+		r.log.Log(r.stopping, level, text,
+			append(r.marksOf(f), "cause", f.Cause, "remedy", f.Remedy)...)
 	}
 }
 
-func (n *Node) marksOf(f kv.Finding) []any {
+func (r *resources) marksOf(f kv.Finding) []any {
 	kind := event.Finding
 	if f.Kind == health.NodeDown {
 		kind = event.Node
@@ -90,7 +99,7 @@ func (n *Node) marksOf(f kv.Finding) []any {
 		kind, event.About(f.Node), event.Subject(f.Kind, f.Node, f.Peer), "finding", f.Kind,
 	}
 	if f.Peer != 0 {
-		marks = append(marks, "peer", n.NodeName(f.Peer))
+		marks = append(marks, "peer", r.NodeName(f.Peer))
 	}
 	if f.Shard != nil {
 		marks = append(marks, "shard", *f.Shard)

@@ -58,7 +58,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	out := sink{ch}
 	out.put(clusterInfo, 1, c.n.Standing().Cluster.String())
-	out.findings(c.n)
+	out.findings(c.n.self.ID, health.Kinds(), c.n.Findings())
 	out.comparisons(c.n.comparer)
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
@@ -119,11 +119,12 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 // sink sends metrics to Prometheus.
 type sink struct{ ch chan<- prometheus.Metric }
 
-// survival is a result of verdict.Verdict.Survives, and until when metrics repeat it.
+// survival is what metrics show of a verdict, and until when they repeat it.
 type survival struct {
 	failures int
+	findings []kv.Finding
 	until    time.Time
-	// found are the findings of that time.
+	// found are the node's own findings of that time. A new one calls for a new verdict.
 	found health.Findings
 }
 
@@ -141,10 +142,12 @@ func (s sink) safety(ctx context.Context, n *Node) {
 			return // its disk hangs
 		}
 		until := time.Now().Add(survivalPauses * assessPause(&m))
-		last = &survival{verdict.Judge(&m, reports).Survives, until, found}
+		v := verdict.Judge(&m, reports)
+		last = &survival{v.Survives, v.Findings, until, found}
 		n.survival.Store(last)
 	}
 	s.put(failuresSurvived, float64(last.failures))
+	s.findings(n.self.ID, verdict.Kinds(), last.findings)
 }
 
 func (s sink) bulk(b *admission.Bulk) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,16 +24,18 @@ type monitor struct {
 	node *Node
 	// peerBytes has what the node had exchanged with its peers at the last round.
 	peerBytes atomic.Uint64
+	// crashed is health.Facts.Crashed.
+	crashed atomic.Bool
 
 	mu   sync.Mutex // guards the fields below
 	core *health.Monitor
-	// listeners has the functions of OnFindings.
-	listeners []func(begun, ended health.Findings)
 }
 
 // findings has the result of the monitor's last round.
 type findings struct {
 	found atomic.Pointer[health.Findings]
+	// delays is for the planner. It is nil before the first round.
+	delays atomic.Pointer[health.Delays]
 }
 
 // Findings returns the faults of all nodes, as this one knows them. It does not block.
@@ -41,13 +44,6 @@ func (f *findings) Findings() health.Findings {
 		return *found
 	}
 	return nil
-}
-
-// OnFindings adds a function that is called when findings begin or end. It must not block.
-func (n *Node) OnFindings(f func(begun, ended health.Findings)) {
-	n.monitor.mu.Lock()
-	defer n.monitor.mu.Unlock()
-	n.monitor.listeners = append(n.monitor.listeners, f)
 }
 
 // open makes the monitor answer, once the node has its ID.
@@ -63,6 +59,7 @@ func (m *monitor) facts() health.Facts {
 	facts := m.core.Facts()
 	m.mu.Unlock()
 	_, facts.Wall = m.node.wall.read()
+	facts.Crashed, facts.Unwritable = m.crashed.Load(), m.node.disks.unwritable()
 	facts.Backup = m.node.backups.Job()
 	facts.Data = m.node.comparer.dataFacts()
 	facts.Saturated = m.node.mapKeeper.rebalancer.saturated()
@@ -173,10 +170,11 @@ func (m *monitor) probe(p health.Probe) {
 func (m *monitor) publish(in *health.Measured) {
 	before, own := m.node.Findings(), m.facts()
 	m.mu.Lock()
-	cluster, listeners := m.core.Cluster(in, own), m.listeners
+	cluster := m.core.Cluster(in, own)
 	m.mu.Unlock()
 	m.compareClocks(cluster)
 	m.node.cfg.Timers.SetSync(cluster.SlowestSync())
+	m.node.delays.Store(new(cluster.Delays()))
 	found := health.Find(cluster)
 	m.node.found.Store(&found)
 	if len(found)+len(before) > 0 {
@@ -187,21 +185,17 @@ func (m *monitor) publish(in *health.Measured) {
 			}
 		}
 	}
-	if begun, ended := found.Without(before), before.Without(found); len(begun)+len(ended) > 0 {
-		for _, tell := range listeners {
-			tell(begun, ended)
-		}
-	}
+	m.node.logFindings(found.Without(before), before.Without(found))
 }
 
-// findings counts the findings of each kind, and lists their nodes.
-func (s sink) findings(n *Node) {
-	found := n.Findings()
-	for _, kind := range health.Kinds() {
-		nodes := map[kv.NodeID]int{n.self.ID: 0}
+// findings counts the findings of some kinds for each node. Those of the whole cluster count for
+// the node self, which also has a 0 for each kind without findings.
+func (s sink) findings(self kv.NodeID, kinds []kv.FindingKind, found []kv.Finding) {
+	for _, kind := range kinds {
+		nodes := map[kv.NodeID]int{self: 0}
 		for _, f := range found {
 			if f.Kind == kind {
-				nodes[f.Node]++
+				nodes[cmp.Or(f.Node, self)]++
 			}
 		}
 		for node, count := range nodes {

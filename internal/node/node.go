@@ -168,7 +168,6 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards.Subscribe(n.updateTenants)
 	n.shards.Subscribe(n.tenantModes.mapChanged)
 	n.Answer(restoredTopic, n.answerRestored)
-	n.OnFindings(n.logFindings)
 	n.Answer(tenantsTopic, n.answerTenants)
 	n.Answer(compareTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, true) })
 	n.Answer(replicasTopic, func(q []byte) []byte { return n.comparer.answerDemand(q, false) })
@@ -228,6 +227,7 @@ func (n *Node) run() {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.comparer.run)
+	n.running.Go(n.clearMendedAlarms)
 	n.running.Go(n.mapKeeper.run)
 	n.running.Go(func() { n.mapKeeper.sizes.run(n.resources) })
 	n.running.Go(func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -29,6 +30,8 @@ type rebalancer struct {
 	// change, a step is due at once. Only the latter show a drain that was undone in between.
 	members []placement.Node
 	system  []kv.NodeID
+	// lasting follows the findings of the verdicts, for the events.
+	lasting verdict.Lasting
 
 	mu sync.Mutex
 	// losses are the nodes that no other node reaches, with the time until their
@@ -58,7 +61,7 @@ func (p *rebalancer) step(ctx context.Context) {
 		return
 	}
 	if p.planner == nil || p.term != standing.Term {
-		p.term, p.at = standing.Term, time.Time{}
+		p.term, p.at, p.lasting = standing.Term, time.Time{}, verdict.Lasting{}
 		p.planner = &placement.Planner{
 			ReplaceAfter: p.cfg.ReplaceAfter,
 			SplitBytes:   p.cfg.AutoSplitBytes, SplitLoad: p.cfg.AutoSplitLoad,
@@ -85,6 +88,10 @@ func (p *rebalancer) plan(ctx context.Context) (step placement.Step, moving bool
 	m := p.cluster.namedMap()
 	// The nodes of the configuration have equal shares from the start, or nearly.
 	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.AskForSpread()
+	if delays := p.delays.Load(); delays != nil {
+		p.planner.Delays = *delays
+	}
+	p.logFindings(p.lasting.Update(now, verdict.Judge(&m, reports)))
 	p.planner.Look(now, &m, reports)
 	p.setSaturated(p.planner.Stuck(&m, reports))
 	losses := p.planner.Losses(now, &m, reports)

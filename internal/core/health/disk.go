@@ -13,6 +13,8 @@ import (
 const (
 	DiskHung kv.FindingKind = "disk_hung"
 	DiskSlow kv.FindingKind = "disk_slow"
+	// DiskUnwritable is found while the open files still take writes.
+	DiskUnwritable kv.FindingKind = "disk_unwritable"
 )
 
 const (
@@ -24,6 +26,8 @@ const (
 	slowMin   = 200 * time.Millisecond
 	oddMin    = 50 * time.Millisecond
 	oddFactor = 10
+	// A slow disk hands its leaderships only to one that has been betterFactor times as fast.
+	betterFactor = 4
 	// A latency needs samplesMin rounds with a write, among the last sampleRounds.
 	samplesMin, sampleRounds = 4, 14
 )
@@ -55,6 +59,8 @@ type Disk struct {
 	Stalls int `json:"stalls,omitzero"`
 	// Recent is how long the last sync took.
 	Recent time.Duration `json:"recent,omitzero"`
+	// Worst is the longest sync of the last sampleRounds, apart from that of one round.
+	Worst time.Duration `json:"worst,omitzero"`
 }
 
 // delay is how long a write should be expected to wait, at least.
@@ -79,6 +85,7 @@ func (m *diskMeter) round(w Writes, p *pauseMeter) Disk {
 	m.longest.push(w.Longest)
 	d := Disk{Waiting: p.limit(w.Waiting), Stalls: m.longest.repeats(StallMin)}
 	d.Recent = cmp.Or(m.longest[:]...)
+	d.Worst = slices.Sorted(slices.Values(m.longest[:sampleRounds]))[sampleRounds-2]
 	samples := slices.DeleteFunc(slices.Clone(m.means[:sampleRounds]),
 		func(mean time.Duration) bool { return mean == 0 })
 	if slices.Sort(samples); len(samples) >= samplesMin {
@@ -131,9 +138,46 @@ func findSlowDisks(c *Cluster) (found Findings) {
 			}
 			found = append(found, kv.Finding{
 				Kind: DiskSlow, Node: r.Node, Severity: severity,
-				Widespread: c.isWidespread(r.Node, slowMin),
+				Widespread: c.isWidespread(r.Node, slowMin) || !c.hasFasterDisk(r, i),
 				Cause:      fmt.Sprintf("the disk of %s is slow: %s", r.Name, how),
 				Remedy:     "Look for other programs that use it, a volume's limit, or a defect.",
+			})
+		}
+	}
+	return found
+}
+
+// hasFasterDisk reports whether another node's disk has all along been much faster than a slow one.
+// Nodes that share a disk take turns at being found slow, and a new leader would be no faster.
+func (c *Cluster) hasFasterDisk(slow *Report, disk int) bool {
+	own := slow.Facts.Disks[disk]
+	if own.Stalls >= repeatsMin {
+		own.Latency = max(own.Latency, StallMin)
+	}
+	for r := range c.reporting {
+		if r != slow && betterFactor*r.Facts.Disks[disk].Worst <= own.Latency {
+			return true
+		}
+	}
+	return false
+}
+
+// findUnwritable finds the nodes that would fail at their next log segment or table.
+func findUnwritable(c *Cluster) (found Findings) {
+	anyWrites := false
+	for r := range c.reporting {
+		anyWrites = anyWrites || r.Facts.Unwritable == ""
+	}
+	for r := range c.reporting {
+		if r.Facts.Unwritable != "" && r.Facts.Room == RoomAmple { // or else DiskFull is the cause
+			found = append(found, kv.Finding{
+				Kind: DiskUnwritable, Node: r.Node, Severity: kv.SeverityFailed,
+				Widespread: !anyWrites,
+				Cause: r.Name + " can't create files in its data directory: " +
+					r.Facts.Unwritable,
+				Remedy: "Stop no other node. Give the directory back to the node's user, free " +
+					"inodes (df -i), or raise its limit of open files. The node then goes on by " +
+					"itself.",
 			})
 		}
 	}

@@ -51,3 +51,17 @@ func TestHungEngineHandsOver(t *testing.T) {
 		t.Errorf("it keeps leading: %+v", found)
 	}
 }
+
+// Three nodes share a disk. The last sync of the others was fast, but not those before.
+func TestSharedSlowDiskMovesNoLeader(t *testing.T) {
+	meter, others := diskMeter{}, &Facts{}
+	for _, took := range []time.Duration{slowMin, time.Millisecond, slowMin, time.Millisecond} {
+		others.Disks[LogDisk] = meter.round(Writes{Mean: took, Longest: took}, &pauseMeter{})
+	}
+	found := Find(&Cluster{Self: 1, Reports: []Report{
+		{Node: 1, Facts: diskAfter(4, slowMin)}, {Node: 2, Facts: others}, {Node: 3, Facts: others},
+	}})
+	if !found.Has(1, DiskSlow) || !found.MayLead(1) {
+		t.Errorf("%+v", found)
+	}
+}

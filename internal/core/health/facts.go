@@ -18,6 +18,12 @@ type Facts struct {
 	// Disks has LogDisk and EngineDisk.
 	Disks [diskCount]Disk `json:"disks"`
 	Room  Room            `json:"room,omitzero"`
+	// Unwritable is the error with which the node fails to create files, if it does.
+	Unwritable string `json:"unwritable,omitzero"`
+	// Crashed is true if the process before this one was killed, or has stopped by itself.
+	Crashed bool `json:"crashed,omitzero"`
+	// Late is how long the process has lately waited to run, on average, when a timer was due.
+	Late time.Duration `json:"late,omitzero"`
 	// Stuck is the longest time since one of its workers began a pass.
 	Stuck time.Duration `json:"stuck,omitzero"`
 	// Paused is for how long the process has not run lately, if that keeps happening.

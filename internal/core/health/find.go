@@ -15,6 +15,7 @@ var rules = []struct {
 	{findStarved, []kv.FindingKind{NodeStarved}},
 	{findStuckWorkers, []kv.FindingKind{WorkerStuck}},
 	{findFullDisks, []kv.FindingKind{DiskFull}},
+	{findUnwritable, []kv.FindingKind{DiskUnwritable}},
 	{findHungDisks, []kv.FindingKind{DiskHung}},
 	{findSlowDisks, []kv.FindingKind{DiskSlow}},
 	{findFaultyLinks, []kv.FindingKind{LinkMTU, LinkBroken, LinkUnstable}},
@@ -45,4 +46,6 @@ func Kinds() (kinds []kv.FindingKind) {
 
 // QuotesError reports whether the causes of a kind end with a colon and an error, which may name
 // keys and tenants.
-func QuotesError(kind kv.FindingKind) bool { return kind == BackupFailing || kind == FileDamaged }
+func QuotesError(kind kv.FindingKind) bool {
+	return kind == BackupFailing || kind == FileDamaged || kind == DiskUnwritable
+}

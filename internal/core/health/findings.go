@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -9,9 +10,13 @@ import (
 // Findings are the faults of a cluster, ordered by node. They are replaced, never changed.
 type Findings []kv.Finding
 
-// sorted sorts in place, and keeps the first report of each fault.
+// sorted sorts in place, and keeps one report of each fault: the first that says that the node has
+// failed, or else the first.
 func (fs Findings) sorted() Findings {
-	slices.SortStableFunc(fs, kv.Finding.Compare)
+	rank := map[kv.Severity]int{kv.SeverityFailed: -1}
+	slices.SortStableFunc(fs, func(f, g kv.Finding) int {
+		return cmp.Or(f.Compare(g), cmp.Compare(rank[f.Severity], rank[g.Severity]))
+	})
 	return slices.CompactFunc(fs, func(f, g kv.Finding) bool { return f.Compare(g) == 0 })
 }
 

@@ -38,8 +38,9 @@ type Link struct {
 	Slow int `json:"slow,omitzero"`
 	// Queued is true if its packets have waited for queuedRounds.
 	Queued bool `json:"queued,omitzero"`
-	// Restarts is true if the peer keeps restarting.
+	// Restarts is true if the peer keeps restarting, and Crashes if it has crashed each time.
 	Restarts bool `json:"restarts,omitzero"`
+	Crashes  bool `json:"crashes,omitzero"`
 }
 
 // linkMeter probes one process of a peer.
@@ -114,6 +115,7 @@ func (m *linkMeter) answered(now wire.Instant, p Probe, facts *Facts) {
 	if facts == nil || facts.Started != m.failure.Started {
 		m.failure = Failure{}
 	}
+	m.restarts[0].crashed = facts != nil && facts.Crashed // a process learns that after its start
 	m.facts, m.unheard, m.ignored, m.works = facts, 0, 0, true
 	if p.Long {
 		m.long.pending, m.long.lost, m.long.stalled = false, 0, 0

@@ -96,7 +96,7 @@ func (m *Monitor) Round(now wire.Instant, in *Measured) (probes []Probe) {
 	m.roundAt = now
 	m.facts = Facts{
 		Started: m.facts.Started, Paused: m.pauses.round(), Stuck: m.pauses.limit(in.Stuck),
-		Room: in.Room,
+		Room: in.Room, Late: m.pauses.lateness(),
 	}
 	for i, writes := range in.Disks {
 		if in.Room >= RoomSpent { // a write that waits for space does not show a slow disk
@@ -128,10 +128,8 @@ func (m *Monitor) addLink(now wire.Instant, to kv.NodeID, l *linkMeter) {
 	if l.steady >= steadyRounds {
 		m.facts.Hears = append(m.facts.Hears, to)
 	}
-	link := Link{
-		To: to, Fault: l.fault(), Slow: l.slow, Queued: l.queued >= queuedRounds,
-		Restarts: l.restarts.goesOn(now),
-	}
+	link := Link{To: to, Fault: l.fault(), Slow: l.slow, Queued: l.queued >= queuedRounds}
+	link.Restarts, link.Crashes = l.restarts.goesOn(now)
 	if link != (Link{To: to}) {
 		m.facts.Links = append(m.facts.Links, link)
 	}

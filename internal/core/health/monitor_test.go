@@ -130,7 +130,7 @@ func TestStuckEverywhere(t *testing.T) {
 
 func TestFactsFitIntoAPacket(t *testing.T) {
 	const peers = 8
-	disk := Disk{time.Hour, time.Second, windowRounds, time.Second}
+	disk := Disk{time.Hour, time.Second, windowRounds, time.Second, time.Second}
 	data, err := json.Marshal(Facts{
 		Started: 1 << 60, Wall: 1 << 60, Disks: [diskCount]Disk{disk, disk},
 		Hears: make([]kv.NodeID, peers),
@@ -138,5 +138,40 @@ func TestFactsFitIntoAPacket(t *testing.T) {
 	})
 	if err != nil || len(data) > 1000 {
 		t.Errorf("%d bytes: %v", len(data), err)
+	}
+}
+
+// A host that runs a process only half of the time causes no pause that is long enough to count.
+func TestShortPausesMakeLate(t *testing.T) {
+	const ms = time.Millisecond
+	for delay, want := range map[time.Duration]bool{ms: false, 40 * ms: true} {
+		m, now := NewMonitor(0, 1), wire.Instant(0)
+		for range 100 {
+			now += wire.Instant(TickInterval + delay)
+			m.Tick(now)
+		}
+		in := &Measured{Members: []Member{{Node: 1}}}
+		m.Round(now, in)
+		if late := m.Cluster(in, m.Facts()).Delays().Late[1]; (late > delay/2) != want {
+			t.Errorf("with ticks that are %v late: %v", delay, late)
+		}
+	}
+}
+
+// A peer restarts every 45 s. In between it counts as failed only if it has crashed each time.
+func TestCrashesOutlastTheirPauses(t *testing.T) {
+	const run = wire.Instant(45 * time.Second)
+	for _, crashed := range []bool{false, true} {
+		var m linkMeter
+		for started := run; started <= 4*run; started += run {
+			m.answered(started, Probe{}, &Facts{Started: started, Crashed: crashed})
+		}
+		restarts, crashes := m.restarts.goesOn(5 * run)
+		if restarts != crashed || crashes != crashed {
+			t.Errorf("crashed %v: before the next start, %v and %v", crashed, restarts, crashes)
+		}
+		if restarts, _ := m.restarts.goesOn(6 * run); restarts {
+			t.Errorf("crashed %v: the finding outlasts its fault", crashed)
+		}
 	}
 }

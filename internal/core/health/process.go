@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -23,10 +24,13 @@ const (
 	starvedFactor = 5
 	// With frozenMin it has failed, whatever the others do.
 	frozenMin = windowRounds * Interval / 2
+	// lateMin is the least delay of a tick that counts. Timers are never quite exact.
+	lateMin = 5 * time.Millisecond
 	// spellMax is how long the workers of all nodes may be stuck before restarts are worth a try.
 	spellMax = time.Minute
 	// restartsWithin is the time in which repeatsMin restarts are a finding. It ends when the
-	// process has run for as long as these took, or for restartsQuietMax.
+	// process has run for as long as these took, or for restartsQuietMax. After crashes it also
+	// lasts until the next one is overdue.
 	restartsWithin   = wire.Instant(5 * time.Minute)
 	restartsQuietMax = wire.Instant(30 * time.Second)
 )
@@ -38,11 +42,16 @@ type pauseMeter struct {
 	// current is the sum of the pauses since the last round.
 	current time.Duration
 	paused  window[time.Duration]
+	// late is a moving average of the delay of all ticks, also of those too short for a pause.
+	late time.Duration
 }
 
 func (m *pauseMeter) tick(now wire.Instant) {
 	late := time.Duration(now-m.tickedAt) - TickInterval
-	if m.tickedAt = now; late >= TickInterval {
+	const ticksAveraged = 100
+	m.late += (max(min(late, StallMin), 0) - m.late) / ticksAveraged
+	m.tickedAt = now
+	if late >= TickInterval {
 		m.current += late
 	}
 	if late >= StallMin {
@@ -59,6 +68,36 @@ func (m *pauseMeter) round() time.Duration {
 	return m.paused.sum() - slices.Max(m.paused[:])
 }
 
+// lateness returns Facts.Late.
+func (m *pauseMeter) lateness() time.Duration {
+	if m.late < lateMin {
+		return 0
+	}
+	return m.late
+}
+
+// Delays are what slows the calls of a cluster under any load, so that no split would help.
+type Delays struct {
+	// Late has Facts.Late of the nodes whose hosts starve them.
+	Late map[kv.NodeID]time.Duration
+	// Sync is the latency of the fastest log. If the nodes share a busy disk, it is high too.
+	Sync time.Duration
+}
+
+// Delays returns the delays that the reports show.
+func (c *Cluster) Delays() Delays {
+	d := Delays{Late: map[kv.NodeID]time.Duration{}}
+	for r := range c.reporting {
+		if r.Facts.Late > 0 {
+			d.Late[r.Node] = r.Facts.Late
+		}
+		if latency := r.Facts.Disks[LogDisk].Latency; latency > 0 {
+			d.Sync = min(cmp.Or(d.Sync, latency), latency)
+		}
+	}
+	return d
+}
+
 // limit cuts the age of some work to the time since the last long pause.
 func (m *pauseMeter) limit(age time.Duration) time.Duration {
 	return min(age, time.Duration(m.tickedAt-m.resumedAt))
@@ -69,17 +108,34 @@ func (m *pauseMeter) explains(took time.Duration) bool {
 	return 2*max(m.paused[0], m.paused[1]) > took
 }
 
-// restartMeter has the times at which a peer was last seen to restart, the newest first.
-type restartMeter [repeatsMin]wire.Instant
+// restartMeter has the last restarts of a peer, the newest first.
+type restartMeter [repeatsMin]struct {
+	at wire.Instant
+	// crashed is Facts.Crashed of the process that started.
+	crashed bool
+}
 
 func (m *restartMeter) add(now wire.Instant) {
 	copy(m[1:], m[:])
-	m[0] = now
+	m[0].at, m[0].crashed = now, false
 }
 
-func (m *restartMeter) goesOn(now wire.Instant) bool {
-	first, last := m[len(m)-1], m[0]
-	return first != 0 && last-first < restartsWithin && now-last < min(last-first, restartsQuietMax)
+// goesOn reports whether the peer keeps restarting, and whether it has crashed each time.
+func (m *restartMeter) goesOn(now wire.Instant) (restarts, crashes bool) {
+	first, last := m[len(m)-1].at, m[0].at
+	if first == 0 || last-first >= restartsWithin {
+		return false, false
+	}
+	quiet, longestRun := min(last-first, restartsQuietMax), wire.Instant(0)
+	crashes = m[0].crashed
+	for i, earlier := range m[1:] {
+		longestRun, crashes = max(longestRun, m[i].at-earlier.at), crashes && earlier.crashed
+	}
+	if crashes {
+		quiet = max(quiet, longestRun+longestRun/2)
+	}
+	restarts = now-last < quiet
+	return restarts, restarts && crashes
 }
 
 func findStuckWorkers(c *Cluster) (found Findings) {
@@ -130,7 +186,14 @@ func (c *Cluster) isStarved(r *Report) bool {
 // findRestarting asks the peers: a process does not remember those before it.
 func findRestarting(c *Cluster) (found Findings) {
 	for _, l := range c.links {
-		if l.Restarts {
+		if l.Crashes {
+			found = append(found, kv.Finding{
+				Kind: NodeRestarting, Node: l.To, Severity: kv.SeverityFailed,
+				Cause: c.nameOf(l.To) + " keeps crashing and restarting",
+				Remedy: "Look at the end of its log, its memory limit, and its liveness probe. " +
+					"It counts again once it stays up, or is stopped and started in order.",
+			})
+		} else if l.Restarts {
 			found = append(found, kv.Finding{
 				Kind: NodeRestarting, Node: l.To, Severity: kv.SeverityDegraded,
 				Cause:  c.nameOf(l.To) + " keeps restarting",

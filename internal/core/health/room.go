@@ -50,7 +50,7 @@ func findFullDisks(c *Cluster) (found Findings) {
 		if r.Facts.Room == RoomNone {
 			effect = " is full to the last byte, so any request that needs this node can time " +
 				"out, even a read or a delete"
-			remedy = "Free space or enlarge the disk."
+			remedy = "Free space or inodes, or enlarge the disk."
 		}
 		found = append(found, kv.Finding{
 			Kind: DiskFull, Node: r.Node, Severity: kv.SeverityFailed, Widespread: !anyHasRoom,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -22,6 +23,9 @@ type Planner struct {
 	// SplitBytes is the size at which a shard is split, SplitLoad the load or BySaturation; 0 is
 	// never.
 	SplitBytes, SplitLoad int64
+	// Delays are those of the nodes' hosts. Calls that wait no longer than these explain are no
+	// reason to split a shard, or to move its leader. The caller keeps them current.
+	Delays health.Delays
 
 	// absent has the time since which a node has been unreachable, as this planner has
 	// seen it.
@@ -57,7 +61,7 @@ type Move struct {
 // within ReplaceAfter: after a longer gap a node may have been back meanwhile, so the
 // waiting starts again. It also starts again unless most nodes with replicas are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
-	p.saturation.look(now, m, r)
+	p.saturation.look(now, m, r, p.Delays)
 	if p.SplitLoad == BySaturation {
 		p.loads.learn(m, &p.saturation)
 	}

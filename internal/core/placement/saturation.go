@@ -77,7 +77,7 @@ func (z *saturation) cost(shard kv.ShardID, r *Reports) int64 {
 	return t.Load() + (t.WrittenBytes+z.waits[shard].readBytes/kv.ReadsPerWrite)/kv.BytesPerWrite
 }
 
-func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
+func (z *saturation) look(now wire.Instant, m *Map, r *Reports, delays health.Delays) {
 	if z.leaders == nil || now-z.steadyAt > leadersMemory {
 		z.leaders = map[kv.NodeID]bool{}
 	}
@@ -85,7 +85,7 @@ func (z *saturation) look(now wire.Instant, m *Map, r *Reports) {
 		z.version, z.changedAt = m.Version(), now
 	}
 	before := z.shards
-	z.at, z.waits, z.shards = now, r.waits(m, z.suspect), map[kv.ShardID]*saturated{}
+	z.at, z.waits, z.shards = now, r.waits(m, z.suspect, delays), map[kv.ShardID]*saturated{}
 	z.led, z.total, z.starved = map[kv.NodeID]int64{}, 0, nil
 	queued := map[kv.NodeID]float64{}
 	for s := range m.DataShards {

@@ -360,3 +360,25 @@ func TestFurtherSplitsAreAtTheBorders(t *testing.T) {
 		}
 	}
 }
+
+// Calls wait as in a saturated shard, but only because the hosts starve the nodes or share a disk.
+func TestStarvedHostsAreNoSaturation(t *testing.T) {
+	late := map[kv.NodeID]time.Duration{2: 100 * time.Millisecond}
+	for name, c := range map[string]struct {
+		delays          health.Delays
+		ownLoad, splits bool
+	}{
+		"a starved follower": {delays: health.Delays{Late: late}},
+		"a shared disk":      {delays: health.Delays{Sync: 400 * time.Millisecond}},
+		"late by its load":   {delays: health.Delays{Late: late}, ownLoad: true, splits: true},
+	} {
+		w := newSaturable(t, 4, 2*nodeCapacity)
+		w.planner.Delays = c.delays
+		w.change = func(answers []kv.StatusAnswer) {
+			answers[1].Status.Calls.ShortOfCPU = c.ownLoad
+		}
+		if steps := w.run(10 * time.Minute); (steps > 0) != c.splits {
+			t.Errorf("%s: %d steps, to %d shards", name, steps, len(w.m.Shards))
+		}
+	}
+}

@@ -2,8 +2,10 @@ package placement
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -14,6 +16,9 @@ const (
 	waitFactor = 3
 	waitMargin = 5 * time.Millisecond
 	queuedMin  = 4
+	// turnsPerWrite is how often a write waits for a process to run: for its leader, for a
+	// follower, for the leader again, and for the caller.
+	turnsPerWrite = 4
 )
 
 // wait sums up the calls to a shard, from all nodes.
@@ -33,7 +38,7 @@ type wait struct {
 
 // waits returns the calls to each shard that has had any. It leaves out those that the node suspect
 // sends to other leaders and that wait for the network: its own link may be slow.
-func (r *Reports) waits(m *Map, suspect kv.NodeID) map[kv.ShardID]wait {
+func (r *Reports) waits(m *Map, suspect kv.NodeID, delays health.Delays) map[kv.ShardID]wait {
 	var fastest time.Duration
 	for _, st := range r.answered {
 		if st.Calls != nil && st.Calls.FastestWrite > 0 {
@@ -49,16 +54,31 @@ func (r *Reports) waits(m *Map, suspect kv.NodeID) map[kv.ShardID]wait {
 		for _, c := range st.Calls.Shards {
 			w := all[c.Shard]
 			w.calls, w.readBytes = w.calls+c.PerSecond, w.readBytes+c.ReadBytes
+			unloaded := r.unloadedLatency(delays, n.ID, m.Shard(c.Shard))
 			atLeader := r.leaderOf(c.Shard) == n.ID
 			if n.ID == suspect && !atLeader && c.WaitsFor == kv.ResourceNetwork {
 				w.calls -= c.PerSecond
-			} else if c.Latency >= waitFactor*fastest+waitMargin {
+			} else if c.Latency >= waitFactor*max(fastest, unloaded)+waitMargin {
 				w.add(&c, atLeader)
 			}
 			all[c.Shard] = w
 		}
 	}
 	return all
+}
+
+// unloadedLatency returns how long the hosts would delay a caller's write to a shard without any
+// load. A node that is short of CPU is late because of its own load, so it does not count. The
+// shard is nil if it was merged.
+func (r *Reports) unloadedLatency(d health.Delays, caller kv.NodeID, s *Shard) time.Duration {
+	var late time.Duration
+	for node, ofNode := range d.Late {
+		takesPart := node == caller || s != nil && slices.Contains(s.Nodes, node)
+		if takesPart && !r.shortOfCPU(node) {
+			late = max(late, ofNode)
+		}
+	}
+	return turnsPerWrite*late + d.Sync
 }
 
 func (w *wait) add(c *kv.ShardCalls, atLeader bool) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -123,14 +122,35 @@ const fileSynced = "SYNCED"
 
 // CheckWritable makes a small write to LogDir or EngineDir, which may have volumes of their own,
 // and syncs it if durable is set. A node that is not asked to write would not notice that its disk
-// hangs, or has become read-only. It returns only errors that mean a failed disk.
+// hangs, or has become read-only. A part that is not open yet passes.
 func (d *Dir) CheckWritable(part string, durable bool) error {
 	if d.volatile {
 		return nil // there is no directory
 	}
 	err := watermark.Touch(d.FS, d.FS.PathJoin(d.Join(part), fileSynced), durable)
-	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
-		return fmt.Errorf("data: %w", err)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil // also with too many open files
+	return err
+}
+
+// fileProbe exists only for a moment. If a crash leaves it behind, List takes it for harmless.
+const fileProbe = ".probe"
+
+// CheckCreates creates and deletes a file in a part, or with "" in the directory itself. A node
+// writes to its open files for a long time before it needs a new one, and so would not notice that
+// it has lost the permission, or that the disk has no inodes left.
+func (d *Dir) CheckCreates(part string) error {
+	if d.volatile {
+		return nil // there is no directory
+	}
+	path := d.FS.PathJoin(d.Join(part), fileProbe)
+	file, err := d.FS.Create(path, vfs.WriteCategoryUnspecified)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // CheckPresent reports that
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Close(), d.FS.Remove(path))
 }

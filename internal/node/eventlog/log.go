@@ -52,6 +52,8 @@ type Log struct {
 	cluster Cluster
 	file    File
 	saved   saved
+	// crashed is set by Open too: see Crashed.
+	crashed bool
 	// unsaved and unshared have a token while there is work for save and share.
 	unsaved, unshared chan struct{}
 
@@ -101,12 +103,17 @@ func (l *Log) Open(c Cluster, file File) error {
 		l.saved.lines++
 	}
 	l.file, l.saved.arrival = file, l.records.arrivals
-	if l.records.lacksStop(c.NodeName(0)) {
+	last := l.records.lastStartOrStop(c.NodeName(0))
+	l.crashed = last != "" && last != event.Stops
+	if last == event.Started {
 		slog.New(l.Handler(slog.DiscardHandler)).Warn("the stop before was unclean", event.Node,
 			"cause", "the process was killed or has crashed, or the machine has gone down")
 	}
 	return nil
 }
+
+// Crashed reports whether the run before this one was killed, or has stopped by itself.
+func (l *Log) Crashed() bool { return l.crashed }
 
 // Run saves the events and exchanges them with other nodes, until ctx ends.
 func (l *Log) Run(ctx context.Context) {

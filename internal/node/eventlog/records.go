@@ -146,15 +146,16 @@ func (s *records) forgetRuns() {
 	maps.DeleteFunc(s.seen, func(run runID, _ uint64) bool { return !kept[run] })
 }
 
-// lacksStop reports whether the last run of a node has recorded its start, and no stop.
-func (s *records) lacksStop(node string) bool {
+// lastStartOrStop returns the message with which a node has last recorded its start or its stop,
+// "" if there is none.
+func (s *records) lastStartOrStop(node string) string {
 	for _, r := range slices.Backward(s.list) {
 		isOwn := r.By == node && r.Kind == event.Node.Value.String()
 		if isOwn && (r.Message == event.Started || strings.HasPrefix(r.Message, event.Stops)) {
-			return r.Message == event.Started
+			return r.Message
 		}
 	}
-	return false
+	return ""
 }
 
 // beyond returns the first records that another node lacks.

@@ -134,6 +134,35 @@ func checkFooter(f vfs.File, path string) error {
 	return nil
 }
 
+const (
+	// longBlockBytes is the size from which on Pebble searches a damaged block for a second.
+	longBlockBytes = 64 << 10
+	// blockSumBytes is the size of the checksum that ends each block.
+	blockSumBytes = 4
+)
+
+// longBlockChecker is an open blob file, of which Pebble reads one block at a time. It verifies
+// long blocks before Pebble does. In a damaged one, Pebble would look for a flipped bit with
+// 300,000 checksums of the whole block, while the reader and all shards of its worker wait.
+type longBlockChecker struct {
+	vfs.File
+	path    string
+	damaged func(Damage)
+}
+
+// ReadAt implements vfs.File.
+func (f longBlockChecker) ReadAt(block []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(block, offset)
+	end := n - blockSumBytes
+	if err != nil || n < longBlockBytes ||
+		maskedSum(block[:end]) == binary.LittleEndian.Uint32(block[end:]) {
+		return n, err
+	}
+	d := damageAt(f.path, offset, "a block fails its checksum")
+	f.damaged(d)
+	return 0, d
+}
+
 // checkValues verifies the blocks of a blob file, and closes it.
 func checkValues(file objstorage.Readable) error {
 	r, err := blob.NewFileReader(context.Background(), file, blob.FileReaderOptions{})

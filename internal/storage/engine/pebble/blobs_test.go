@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -121,6 +122,28 @@ func TestReadOfDamagedBlobFile(t *testing.T) {
 	_ = it.Close()
 	if len(told) != 1 || !errors.Is(told[0], kv.ErrCorrupt) {
 		t.Errorf("told %v, want the damage once", told)
+	}
+	_ = e.Close()
+}
+
+// Pebble's own check of this value would search for the flipped bit for many seconds.
+func TestDamagedLongValueIsNotSearched(t *testing.T) {
+	disk, key, value := vfs.NewMem(), []byte{3}, make([]byte, 1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+	e := mustOpen(t, Options{FS: disk})
+	b := e.NewBatch()
+	noErr(t, errors.Join(b.Set(key, value), b.Commit(), e.Flush()))
+	if got, err := e.Get(key); err != nil || !bytes.Equal(got, value) {
+		t.Fatalf("before the damage: %d bytes, %v", len(got), err)
+	}
+	noErr(t, e.Close())
+	var told error
+	e = mustOpen(t, Options{FS: disk, OnFailure: func(err error) { told = err }})
+	flip(t, disk, find(t, disk, blobSuffix))
+	_, err := e.Get(key)
+	list := engine.Damages(err)
+	if len(list) != 1 || list[0].What != "a block fails its checksum" || told == nil {
+		t.Errorf("the read says %v, and the owner is told %v", err, told)
 	}
 	_ = e.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -117,7 +118,10 @@ func (n *recordingFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error
 		}
 		return nil, joinClose(err, f)
 	}
-	return f, nil
+	if !slices.Contains(opts, vfs.RandomReadsOption) {
+		return f, nil // it is not read block by block for a client
+	}
+	return longBlockChecker{File: f, path: name, damaged: n.events.damaged}, nil
 }
 
 // Link implements vfs.FS. It is how a table of an ingest gets its number.
