@@ -56,6 +56,7 @@ func (m *monitor) readClock() (wall int64) {
 func (m *monitor) facts() health.Facts {
 	facts := m.core.Facts()
 	facts.Wall = m.readClock()
+	facts.Crashed = m.node.boot > 1 // no simulated process stops in order
 	for _, t := range m.node.threads {
 		t.worker.Comparisons().State().AddTo(&facts.Data)
 	}
@@ -158,6 +159,7 @@ func (m *monitor) stopForOldCopy() {
 // cluster with Options.Health.
 func (n *Node) Status() kv.Status {
 	return kv.Status{
-		Node: n.ID, Shards: n.Worker().Replicas().Status(), Findings: n.n.monitor.found,
+		Node: n.ID, Name: n.ID.String(), Ready: true,
+		Shards: n.Worker().Replicas().Status(), Findings: n.n.monitor.found,
 	}
 }

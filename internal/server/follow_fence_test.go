@@ -199,6 +199,8 @@ func testVerdictTurnsBad(t *testing.T) {
 		!again.Loss.CurrentAt.Equal(loss.CurrentAt) || again.SourceFence != kv.SourceUnknown {
 		t.Errorf("first %+v, then %+v with %+v", loss, again, again.Loss)
 	}
+	b.promote(follow.Request{SourceGone: true})
+	b.awaitSource(kv.SourceGone)
 }
 
 func (c *cluster) metrics() string {
@@ -221,6 +223,9 @@ func testStrayStopsPromotion(t *testing.T) {
 		t.Error("it is promoted against its verdict")
 	}
 	a.put("not fenced")
+	b.stop()
+	b.config.Follow = b.config.Follow[:1]
+	b.start().awaitObstacle("")
 }
 
 func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {

@@ -327,6 +327,13 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 		if _, err := os.Stat(dir); err == nil {
 			t.Error("it was created")
 		}
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour)
+		if st := c.scheduler.Status(); st.Problem != "" || st.Time == nil || st.Late {
+			t.Errorf("once it is mounted: %+v", st)
+		}
 		stop()
 	})
 }

@@ -65,21 +65,22 @@ func TestLinkIsSaturatedIfAllItsPacketsWait(t *testing.T) {
 	for _, toAll := range []bool{false, true} {
 		peer := &Facts{Hears: []kv.NodeID{1, 2, 3}}
 		m, now := NewMonitor(0, 1), wire.Instant(0)
-		for round := range 2 * queuedRounds {
+		for round := range 3 * queuedRounds {
+			isBusy := round < 2*queuedRounds // then its clients are spread
 			for !m.Tick(now) {
 				now += wire.Instant(TickInterval)
 			}
 			in := &Measured{Members: []Member{
 				{Node: 1},
-				{Node: 2, Connected: true, Queued: true},
-				{Node: 3, Connected: true, Queued: toAll},
+				{Node: 2, Connected: true, Queued: isBusy},
+				{Node: 3, Connected: true, Queued: isBusy && toAll},
 			}}
 			for _, p := range m.Round(now, in) {
 				m.Answered(now, p, peer)
 			}
 			found := Find(m.Cluster(in, m.Facts()))
 			if round != queuedRounds-1 && round != queuedRounds &&
-				found.Has(1, LinkSaturated) != (toAll && round > queuedRounds) {
+				found.Has(1, LinkSaturated) != (isBusy && toAll && round > queuedRounds) {
 				t.Fatalf("to all %v, round %d: %v", toAll, round, found)
 			}
 		}

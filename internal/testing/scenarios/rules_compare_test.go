@@ -227,5 +227,9 @@ func TestReplicaThatTakesNoPartIsOverdue(t *testing.T) {
 				st.Failf("overdue on %v: %v", h.ID, overdue)
 			}
 		}
+		st.Heal()
+		st.Until("its comparison", time.Minute, func() bool {
+			return len(deaf.comparisons().Overdue) == 0
+		})
 	})
 }

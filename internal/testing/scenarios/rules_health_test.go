@@ -52,6 +52,13 @@ var grayFaults = []grayFault{
 			h.Start()
 		}
 	}},
+	{"crashing now and then", health.NodeRestarting, 4 * 45, func(h *node, s int) {
+		if s%45 == 0 {
+			h.Kill()
+			h.Start()
+		}
+	}},
+	{"cut off", health.NodeDown, 10, func(h *node, _ int) { h.st.isolate(h) }},
 	{"sends no long packets", health.LinkMTU, 30, func(h *node, _ int) {
 		h.st.loseLongPackets(func(m *sim.Message) bool { return m.From == h.ID })
 	}},
@@ -102,7 +109,8 @@ func (st *cluster) loseLongPackets(on func(*sim.Message) bool) {
 func longPut() worker.Request { return puts("a", strings.Repeat("x", 2000)) }
 
 // The findings name each fault and no other node, and the cluster survives the failures that it
-// claims to. The seed chooses the size of the cluster, its distances, the load and the victims.
+// claims to, and the stops that it allows.
+// The seed chooses the size of the cluster, its distances, the load and the victims.
 func TestFindingsAreTrue(t *testing.T) {
 	for i, fault := range grayFaults {
 		for seed := range suite.Size(2, 6) {
@@ -114,6 +122,7 @@ func TestFindingsAreTrue(t *testing.T) {
 					st.suffer(rng, sick, fault)
 					st.expectNamed(sick, fault.kind)
 					st.expectSurvival(rng, sick, fault.kind)
+					st.stopThoseLetGo(rng, sick)
 				})
 			})
 		}
@@ -148,7 +157,9 @@ func (st *cluster) suffer(rng *rand.Rand, sick *node, fault grayFault) {
 
 func (st *cluster) statuses(without ...*node) (answers []kv.StatusAnswer) {
 	for _, h := range st.others(without...) {
-		answers = append(answers, kv.StatusAnswer{Node: h.ID, Status: h.Status()})
+		if h.Serves() {
+			answers = append(answers, kv.StatusAnswer{Node: h.ID, Status: h.Status()})
+		}
 	}
 	return answers
 }
@@ -183,6 +194,90 @@ func (st *cluster) expectSurvival(rng *rand.Rand, sick *node, kind kv.FindingKin
 	}
 	st.Wait(5 * time.Second)
 	st.leader(1).write(longPut())
+}
+
+// judge returns the verdict on the nodes that run.
+func (st *cluster) judge() *verdict.Verdict {
+	return verdict.Judge(nil, placement.NewReports(st.statuses()))
+}
+
+// stopThoseLetGo starts all nodes, and then stops healthy ones for as long as the verdict lets one
+// stop, or be rebuilt. It expects a write after each.
+func (st *cluster) stopThoseLetGo(rng *rand.Rand, sick *node) {
+	for _, h := range st.others(sick) {
+		if !h.Runs() {
+			h.Start()
+		}
+	}
+	st.Wait(10 * time.Second)
+	others := st.others(sick)
+	for _, i := range rng.Perm(len(others)) {
+		if v, h := st.judge(), others[i]; v.MayStop(h.ID) == nil || v.MayRebuild(h.ID) == nil {
+			h.Kill()
+			st.Wait(10 * time.Second)
+			// A node whose fault has ended may be taking its leadership back.
+			st.Until("a leader", time.Second, func() bool { return st.leaderOf(1) != nil })
+			st.leader(1).write(longPut())
+		}
+	}
+}
+
+// Each fault is named by the verdict, and its findings end by themselves once it is mended. Before
+// that, a shard moves off the sick node, as in a replacement.
+func TestRemediesEndFindings(t *testing.T) {
+	for i, fault := range grayFaults[2:] { // the first two are no faults
+		t.Run(fault.name, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(1, uint64(i)))
+			prove(t, setting{nodes: 4, health: true}, func(st *cluster) {
+				sick := st.node(3)
+				st.suffer(rng, sick, fault)
+				want := fault.kind
+				if want == health.NodeDown { // the verdict also has the word of the node itself
+					want = health.NodeCutOff
+				}
+				v := st.judge()
+				isNamed := slices.ContainsFunc(v.Findings, func(f kv.Finding) bool {
+					return f.Kind == want && (f.Node == sick.ID || f.Peer == sick.ID)
+				})
+				if !isNamed || want == health.NodeRestarting && v.Survives > 0 {
+					st.Failf("it survives %d, and finds %v", v.Survives, v.Findings)
+				}
+				st.moveOff(sick, fault)
+				st.mend(sick)
+				st.Until("no findings", 2*time.Minute, func() bool {
+					st.Wait(time.Second)
+					return len(st.judge().Findings) == 0
+				})
+			})
+		})
+	}
+}
+
+// moveOff gives shard 1 to the other nodes while a fault goes on, and waits until it needs the sick
+// node no more.
+func (st *cluster) moveOff(sick *node, fault grayFault) {
+	st.placeOn(st.node(2), 1, 2, 4)
+	for second := fault.within; ; second++ {
+		fault.strike(sick, second)
+		st.Wait(time.Second)
+		m := st.node(2).Map()
+		quorums := verdict.Judge(m, placement.NewReports(st.statuses())).Quorums
+		if q := quorums[1]; q.Doubt == "" && !slices.Contains(q.Holders, sick.ID) {
+			return
+		} else if second > fault.within+60 {
+			st.Failf("shard 1 stays on the sick node: %+v", q)
+		}
+	}
+}
+
+// mend ends each of grayFaults.
+func (st *cluster) mend(sick *node) {
+	st.Heal()
+	sick.StallDisk(false)
+	sick.SlowDisk(0)
+	sick.SetWallClock(0)
+	sick.SetRoom(health.RoomAmple)
+	sick.Resume()
 }
 
 // The check of survival fails if status counts a node that only answers.

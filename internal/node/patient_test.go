@@ -1,0 +1,252 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
+)
+
+// patient is the cluster of a drill. Each of its nodes has a zone and a disk of its own.
+type patient struct {
+	*testCluster
+	disks []*sickDisk
+	// mends has the functions that end the current faults.
+	mends []func()
+	// commands are those that an operator has begun, and that wait for a remedy.
+	commands sync.WaitGroup
+}
+
+// sickDisk is a disk of 10 GiB that fails on demand.
+type sickDisk struct {
+	*faultfs.FS
+	freeBytes atomic.Uint64
+}
+
+const ampleBytes = 5 << 30
+
+// GetDiskUsage implements vfs.FS.
+func (d *sickDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.freeBytes.Load(), TotalBytes: 10 << 30}, nil
+}
+
+func newPatient(t *testing.T) *patient {
+	base := Config{Durability: DurabilityOS, CompareInterval: time.Second}
+	p := &patient{testCluster: planCluster(t, 3, Cluster{}, base)}
+	t.Cleanup(p.mend) // or a node could not stop
+	for i := range p.nodes {
+		p.equip(i)
+		p.start(i)
+	}
+	p.awaitVerdict("a sound cluster", func(v *verdict.Verdict) bool { return v.Survives == 1 })
+	return p
+}
+
+// equip gives the next node its disk and its zone.
+func (p *patient) equip(i int) {
+	disk := &sickDisk{FS: faultfs.New(vfs.Default, 1)}
+	disk.freeBytes.Store(ampleBytes)
+	p.disks = append(p.disks, disk)
+	p.configs[i].hooks.fs, p.configs[i].Zone = disk, p.configs[i].Name
+}
+
+// plan prepares a node that joins, and returns its index.
+func (p *patient) plan(name string) int {
+	i := p.planJoin(name)
+	p.equip(i)
+	return i
+}
+
+// awaitVerdict asks all nodes as the command status does, until their verdict passes a test.
+func (p *patient) awaitVerdict(what string, passes func(*verdict.Verdict) bool) {
+	p.t.Helper()
+	p.await(what, func() error {
+		answers, err := p.nodes[0].Statuses(p.t.Context())
+		if v := verdict.Judge(nil, placement.NewReports(answers)); err != nil || !passes(v) {
+			sleep(p.t.Context(), pollPause)
+			return fmt.Errorf("%v; it survives %d, and finds %v", err, v.Survives, v.Findings)
+		}
+		return nil
+	})
+}
+
+// inject returns a strike that gives the disks of some nodes a fault.
+func inject(fault faultfs.Fault, nodes ...int) func(*patient) {
+	return func(p *patient) {
+		for _, i := range nodes {
+			handle := p.disks[i].Inject(fault)
+			p.mends = append(p.mends, func() { p.disks[i].Lift(handle) })
+		}
+	}
+}
+
+// leave returns a strike that fills the disks of some nodes, except for some bytes.
+func leave(freeBytes uint64, nodes ...int) func(*patient) {
+	return func(p *patient) {
+		for _, i := range nodes {
+			p.disks[i].freeBytes.Store(freeBytes)
+			p.mends = append(p.mends, func() { p.disks[i].freeBytes.Store(ampleBytes) })
+		}
+	}
+}
+
+// mend ends all faults.
+func (p *patient) mend() {
+	for _, mend := range p.mends {
+		mend()
+	}
+	p.mends = nil
+}
+
+// blockThird makes a worker of the third node stand still.
+func (p *patient) blockThird() {
+	stuck := make(chan struct{})
+	p.mends = append(p.mends, func() { close(stuck) })
+	stand := func(wire.Instant, *worker.Worker) { <-stuck }
+	p.nodes[2].threads.get()[0].inbox.put(input{run: stand})
+}
+
+// holdCopies starts a fourth node that can't take its copies until it is mended.
+func (p *patient) holdCopies() {
+	i := p.plan("n4")
+	p.start(i)
+	p.awaitReady(i)
+	inject(hangs, i)(p)
+}
+
+// differWithoutThird changes a value on the second node while the third is down.
+func (p *patient) differWithoutThird() {
+	rev := p.put(0, "a", "right")
+	p.awaitApplied()
+	p.stop(2)
+	p.changeValue(1, "a", rev, "wrong")
+}
+
+// begin runs a command that ends only after the remedy.
+func (p *patient) begin(command func()) { p.commands.Go(command) }
+
+// command repeats a call to the first node until it succeeds, as the command line does.
+func (p *patient) command(call func(context.Context, *Node) error) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	defer cancel()
+	var err error
+	if !poll(ctx, pollPause, func() bool { err = call(ctx, p.nodes[0]); return err == nil }) {
+		p.t.Errorf("the command does not end: %v", err)
+	}
+}
+
+func (p *patient) remove(id kv.NodeID) {
+	p.command(func(ctx context.Context, n *Node) error { return n.RemoveNode(ctx, id) })
+	if removed := p.nodes[id-1]; removed != nil {
+		p.t.Cleanup(func() {
+			p.mend()
+			p.nodes[id-1], _ = nil, removed.Stop(p.t.Context()) // it says that it was removed
+		})
+	}
+}
+
+func (p *patient) drainThird(drained bool) {
+	p.command(func(ctx context.Context, n *Node) error {
+		_, err := n.DrainNode(ctx, 3, drained)
+		return err
+	})
+}
+
+// add announces a fourth node, and returns its index.
+func (p *patient) add(as func(*Node, context.Context, string, string) (kv.NodeID, error)) int {
+	i := p.plan("n4")
+	p.command(func(ctx context.Context, n *Node) error {
+		_, err := as(n, ctx, "n4", p.configs[i].Listen)
+		return err
+	})
+	return i
+}
+
+// replaceThird is `miruvor node replace n3 n4`.
+func (p *patient) replaceThird() {
+	i := p.plan("n4")
+	p.start(i)
+	p.awaitReady(i)
+	p.remove(3)
+}
+
+// rebuildThird is `miruvor rebuild`. No other node may be rebuilt before.
+func (p *patient) rebuildThird() {
+	p.awaitVerdict("a refusal", func(v *verdict.Verdict) bool { return v.MayRebuild(2) != nil })
+	p.stop(2)
+	p.awaitVerdict("its consent", func(v *verdict.Verdict) bool { return v.MayRebuild(3) == nil })
+	p.mend()
+	p.setAside(2)
+	p.start(2)
+}
+
+func (p *patient) moveThirdTo(zone string) {
+	p.configs[2].Zone = zone
+	p.restartThird()
+}
+
+// holdCopiesForRoom starts a fourth node that has no room for copies until it is mended.
+func (p *patient) holdCopiesForRoom() {
+	i := p.plan("n4")
+	leave(100*mib, i)(p)
+	p.start(i)
+}
+
+// failThird makes the third node stop by itself.
+func (p *patient) failThird() {
+	inject(faultfs.Fault{Ops: faultfs.Sync, Errno: syscall.EIO}, 2)(p)
+	<-p.nodes[2].Failed()
+	p.nodes[2], _ = nil, p.nodes[2].Stop(p.t.Context()) // its disk fails again
+}
+
+// muteThird keeps the third node from giving its status.
+func (p *patient) muteThird() {
+	muted := make(chan struct{})
+	p.mends = append(p.mends, func() { close(muted) })
+	p.nodes[2].OnStatus(func(*kv.Status) { <-muted })
+}
+
+// leaveThirdBehind writes many entries, for which the third node has no room.
+func (p *patient) leaveThirdBehind() {
+	leave(100*mib, 2)(p)
+	p.awaitVerdict("a full disk", func(v *verdict.Verdict) bool { return v.Has(health.DiskFull) })
+	for range verdict.BehindMin + 100 {
+		p.put(0, "a", "v")
+	}
+}
+
+// nearQuota starts the third node with a quota that it has nearly used up.
+func (p *patient) nearQuota() {
+	p.put(0, "a", string(noise(mib)))
+	p.awaitApplied()
+	p.restartThird() // which flushes the value
+	p.awaitReady(2)
+	_, inUseBytes := p.nodes[2].engine.DiskUsage()
+	p.configs[2].QuotaBytes = inUseBytes + inUseBytes/20
+	p.restartThird()
+	p.configs[2].QuotaBytes = 0 // for its next start
+}
+
+// restartThird ends all faults, and starts the third node again.
+func (p *patient) restartThird() {
+	p.mend()
+	p.stop(2)
+	p.start(2)
+}
+
+func (p *patient) promoteFourth() {
+	p.command(func(ctx context.Context, n *Node) error { return n.PromoteNode(ctx, 4) })
+}
