@@ -227,6 +227,10 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 		return nil
 	})
 	wantContents(t, tenantOn(t, n, addTenant(t, n, 0)), "r1")
+	if err := n.ChangeMap(t.Context(), tenancy.Discard(lost)); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitThat("the end of the loss", func() bool { return len(c.status(0).Tenants.Lost) == 0 })
 	c.checkStopped()
 }
 

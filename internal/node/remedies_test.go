@@ -117,47 +117,51 @@ var drills = []drill{
 }
 
 // elsewhere names the test of each remedy that needs more than a drill has: a network with faults,
-// virtual time, tenants, backups or another cluster. Its folder is relative to that of this package.
+// virtual time, tenants, backups or another cluster. Its folder is relative to this one.
 var elsewhere = map[kv.FindingKind]string{
-	health.NodeSilent:          inSimulator,
-	health.NodeCutOff:          inSimulator,
-	health.NodeRestarting:      inSimulator,
-	health.NodeStarved:         inSimulator,
-	health.DiskSlow:            inSimulator,
-	health.LinkMTU:             inSimulator,
-	health.LinkBroken:          inSimulator,
-	health.LinkUnstable:        inSimulator,
-	health.LinkSlow:            inSimulator,
-	health.ClockWrong:          inSimulator,
-	health.ReplicaLags:         scenarios + "TestLaggingReplicaDoesNotCount",
-	health.ReplicaDiffers:      ". TestCompareRebuildsOrRaisesAlarm",
-	health.ClocksDiffer:        ". TestNoTimesWhileClocksDiffer",
-	health.HistoriesMixed:      scenarios + "TestMapOfAnotherHistoryIsNamed",
-	health.BackupStuck:         "../backup/archive TestJobPassesOn",
-	health.BackupFailing:       "../backup/archive TestJobPassesOn",
-	health.ShardSaturated:      "../core/placement TestSaturatedShardSpreads",
-	health.ComparisonOverdue:   scenarios + "TestReplicaThatTakesNoPartIsOverdue",
-	health.LinkSaturated:       "../core/health TestLinkIsSaturatedIfAllItsPacketsWait",
+	health.NodeSilent:     inSimulator,
+	health.NodeCutOff:     inSimulator,
+	health.NodeRestarting: inSimulator,
+	health.NodeStarved:    inSimulator,
+	health.DiskSlow:       inSimulator,
+	health.LinkMTU:        inSimulator,
+	health.LinkBroken:     inSimulator,
+	health.LinkUnstable:   inSimulator,
+	health.LinkSlow:       inSimulator,
+	health.ClockWrong:     inSimulator,
+	health.ReplicaLags:    scenarios + "TestLaggingReplicaDoesNotCount",
+	health.ReplicaDiffers: ". TestCompareRebuildsOrRaisesAlarm",
+	health.ClocksDiffer:   ". TestNoTimesWhileClocksDiffer",
+	health.HistoriesMixed: scenarios + "TestMapOfAnotherHistoryIsNamed",
+	health.BackupStuck:    backups + "TestJobPassesOn",
+	health.BackupFailing:  backups + "TestJobPassesOn",
+	health.ShardSaturated: "../core/placement " +
+		"TestSaturatedShardSpreads",
+	health.ComparisonOverdue: scenarios + "TestReplicaThatTakesNoPartIsOverdue",
+	health.LinkSaturated: "../core/health " +
+		"TestLinkIsSaturatedIfAllItsPacketsWait",
 	verdict.MergeOpen:          scenarios + "TestMergeWaitsForNode",
 	verdict.NodeLost:           ". TestRecoverShards",
 	verdict.NodeRelays:         "../net/transport TestDetour",
 	verdict.NoRoomForCopy:      ". TestNodeWithoutRoomStopsNoPuts",
-	verdict.BackupLate:         "../backup/archive TestAFolderThatIsNotMounted",
-	verdict.BackupInFuture:     "../backup/archive TestStatusTellsOfTheFuture",
+	verdict.BackupLate:         backups + "TestAFolderThatIsNotMounted",
+	verdict.BackupInFuture:     backups + "TestStatusTellsOfTheFuture",
 	verdict.TenantFull:         ". TestTenantQuota",
 	verdict.TenantLost:         ". TestRecoverWithoutAllTenants",
-	verdict.TenantJobFailed:    "../server TestClaimWaitsForAnImport",
-	verdict.Fenced:             "../server TestSwitchAndBack",
-	verdict.FollowInterrupted:  "../server TestStandbyReadsItsAuthorityAgain",
-	verdict.NotPromotable:      "../server TestStandbyReadsItsUserAgain",
-	verdict.SourceStray:        "../server TestStrayStopsPromotion",
-	verdict.SourceInUse:        "../server TestBumpedOldSourceIsFencedOnRequest",
-	verdict.SourceUnknown:      "../server TestVerdictTurnsBad",
+	verdict.TenantJobFailed:    servers + "TestClaimWaitsForAnImport",
+	verdict.Fenced:             servers + "TestSwitchAndBack",
+	verdict.FollowInterrupted:  servers + "TestStandbyReadsItsAuthorityAgain",
+	verdict.NotPromotable:      servers + "TestStandbyReadsItsUserAgain",
+	verdict.SourceStray:        servers + "TestStrayStopsPromotion",
+	verdict.SourceInUse:        servers + "TestBumpedOldSourceIsFencedOnRequest",
+	verdict.SourceUnknown:      servers + "TestVerdictTurnsBad",
 	verdict.CertificateDue:     "../net/certs TestRotation",
 	verdict.CertificateExpired: "../net/certs TestRotation",
 }
 
 const (
+	backups     = "../backup/archive "
+	servers     = "../server "
 	scenarios   = "../testing/scenarios "
 	inSimulator = scenarios + "TestRemediesEndFindings"
 )

@@ -33,8 +33,8 @@ learner if it has no vote: see miruvor node promote --help.
 "survives" is how many more nodes may fail now, whichever they are, while all keys can
 still be read and written.
 
-The exit code is 1 if a shard can't be read or written, if the cluster refuses puts for
-lack of disk space, or if no node answers.`
+The exit code is 1 if a shard can't be read or written, as when most of its disks
+hang, if the cluster refuses puts for lack of disk space, or if no node answers.`
 
 type statusCommand struct {
 	*Remote

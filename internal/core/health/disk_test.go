@@ -65,3 +65,14 @@ func TestSharedSlowDiskMovesNoLeader(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestDamageBesideAFullDiskStopsNoPuts(t *testing.T) {
+	found := Find(&Cluster{Self: 1, Reports: []Report{
+		{Node: 1, Facts: &Facts{Room: RoomReserve}},
+		{Node: 2, Facts: &Facts{Data: DataFacts{Damage: "000007.sst"}}},
+		{Node: 3, Facts: &Facts{}},
+	}})
+	if found.CountsForQuorum(2, 1) || !found.HaveQuorum(1, []kv.NodeID{1, 2, 3}, 0) {
+		t.Errorf("%+v", found)
+	}
+}

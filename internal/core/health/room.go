@@ -61,9 +61,16 @@ func findFullDisks(c *Cluster) (found Findings) {
 	return found
 }
 
-// HaveQuorum reports whether a shard can rely on a majority of its voting nodes, without one of
-// them. That may be 0.
+// HaveQuorum reports whether a shard has a majority of voting nodes that store entries now, without
+// one of them. That may be 0. A node whose fault has yet to stop it counts, or one full disk beside
+// it would stop all puts.
 func (fs Findings) HaveQuorum(shard kv.ShardID, voters []kv.NodeID, without kv.NodeID) bool {
+	mayStillWrite := func(f kv.Finding) bool {
+		return f.Kind == FileDamaged || f.Kind == DiskUnwritable || f.Kind == NodeRestarting
+	}
+	if slices.ContainsFunc(fs, mayStillWrite) {
+		fs = slices.DeleteFunc(slices.Clone(fs), mayStillWrite)
+	}
 	working := 0
 	for _, node := range voters {
 		if node != without && fs.CountsForQuorum(node, shard) {

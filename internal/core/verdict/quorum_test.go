@@ -3,8 +3,10 @@ package verdict
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -98,6 +100,24 @@ func TestSurvives(t *testing.T) {
 		c.change(s)
 		if got := Judge(&s.m, s.reports()).Survives; got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// With a majority that answers and can't write, status must not speak of one more failure.
+func TestMajorityThatCannotWrite(t *testing.T) {
+	for kind, serves := range map[kv.FindingKind]bool{
+		health.DiskFull: false, health.DiskHung: false, health.FileDamaged: true,
+	} {
+		s := newScene(3)
+		for _, node := range []kv.NodeID{2, 3} {
+			fault := kv.Finding{Kind: kind, Node: node, Severity: kv.SeverityFailed}
+			s.answers[0].Status.Findings = append(s.answers[0].Status.Findings, fault)
+		}
+		v := Judge(&s.m, s.reports())
+		if v.Serves != serves || v.Survives > 0 || v.Has(ShardStalled) == serves ||
+			strings.Contains(fmt.Sprint(v.Findings), "one more") {
+			t.Errorf("%s: serves: %v, survives %d, with %v", kind, v.Serves, v.Survives, v.Findings)
 		}
 	}
 }

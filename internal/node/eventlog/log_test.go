@@ -154,6 +154,23 @@ func TestUncleanStop(t *testing.T) {
 	})
 }
 
+func TestOnlyAnOrderlyStopIsNoCrash(t *testing.T) {
+	for last, want := range map[string]bool{
+		event.Stops: false, event.Stops + " by itself": true, event.Started: true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			file := &memFile{}
+			n := new(network).start(t, 1, file)
+			n.Info(last, event.Node)
+			time.Sleep(2 * syncPause)
+			n.stop()
+			if got := new(network).start(t, 1, file).events.Crashed(); got != want {
+				t.Errorf("after %q it has crashed: %v", last, got)
+			}
+		})
+	}
+}
+
 func TestEventOfAShardNamesItsTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(network).start(t, 1, &memFile{})

@@ -284,6 +284,11 @@ func TestMapOfAnotherHistoryIsNamed(t *testing.T) {
 		if st.Wait(15 * time.Second); !health.Merge(st.statuses()).Has(1, health.HistoriesMixed) {
 			st.Failf("the findings are %v", health.Merge(st.statuses()))
 		}
+		st.goOnAlone(st.node(1))
+		st.Wait(15 * time.Second)
+		if v := st.judge(); v.Has(health.HistoriesMixed) {
+			st.Failf("after a recovery the findings are %v", v.Findings)
+		}
 	})
 }
 
