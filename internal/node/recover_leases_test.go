@@ -55,8 +55,16 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 			}
 			forgetLeases(t, c.configs[2].Dir)
 			recoverLast(c)
-			r := LeaseRepair{Ask: c.nodes[2].askForRepair} // it ends no sooner than the node's own
-			c.await("the repair", r.Run)
+			c.await("the node's repair", func() error {
+				resp, err := c.nodes[2].Range(t.Context(), kv.RangeRequest{})
+				isLeft := func(key kv.KeyValue) bool { return key.Lease == leaseWithoutState }
+				if err == nil && slices.ContainsFunc(resp.KVs, isLeft) {
+					err = errors.New("a key without a lease is left")
+				}
+				return err
+			})
+			// Once a second repair has ended, the node's own has nothing left to change.
+			c.await("the end of the repair", (&LeaseRepair{Ask: c.nodes[2].askForRepair}).Run)
 			alive := []kv.LeaseID{wholeLease, leaseWithoutShards, closedLease}
 			c.wantLeased(slices.Repeat(alive, 2)...)
 			put := kv.PutRequest{Key: []byte("b"), Lease: closedLease}

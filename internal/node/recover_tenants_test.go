@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -105,6 +106,29 @@ func TestRecoveryOfAnOlderCopyNeverGoesBack(t *testing.T) {
 				t.Errorf("store %d: a watch that has seen the lost write gets %+v", i, resp)
 			}
 		}
+	}
+}
+
+// A shard has one replica, so --lost has nothing to recover of it. The directory may be an older
+// copy all the same, and the shard skips revisions with those that are recovered.
+func TestRecoveryInPlaceSkipsRevisionsOfSoleReplicas(t *testing.T) {
+	t.Parallel()
+	c := newTenantCluster(t, 2, DurabilityOS)
+	c.put(0, "k", "kept")
+	c.checkStopped()
+	first := repair.Loss{Nodes: []string{"n2"}, Shards: []kv.ShardID{1}}
+	if _, err := repair.RecoverShards(c.configs[0].Dir, first); err != nil {
+		t.Fatal(err)
+	}
+	seen := kv.RevisionOfTime(time.Now()) // as far as clients of a later copy can have got
+	second := repair.Loss{Nodes: first.Nodes}
+	if _, err := repair.RecoverShards(c.configs[0].Dir, second); err != nil {
+		t.Fatal(err)
+	}
+	c.start(0)
+	c.awaitReady(0)
+	if rev := putInto(t, c.nodes[0], "k", "new"); rev <= seen {
+		t.Errorf("the shard goes on at %v, after %v", rev, seen)
 	}
 }
 

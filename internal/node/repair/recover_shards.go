@@ -64,7 +64,7 @@ func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 }
 
 // RecoverShards makes each chosen orphan the only replica of its shard, and returns what it
-// found. The node stays in its cluster, and other shards are not touched. If it is killed,
+// found. The node stays in its cluster, and other shards keep their data. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an entry that skips
 // revisions in the log from before is followed by another. The node may not start until then.
 //
@@ -111,6 +111,8 @@ type orphanage struct {
 	lost  map[kv.NodeID]bool
 	// floor is that of recovery.Skip.
 	floor kv.Revision
+	// unshared are the shards that have their only replica here, and so need no recovery.
+	unshared []replica.Replayed
 }
 
 func findOrphans(
@@ -166,6 +168,11 @@ func findOrphans(
 				"copy of it", uint32(id), o.Name)
 		}
 	}
+	o.unshared = slices.DeleteFunc(slices.Clone(replayed.Replicas), func(r replica.Replayed) bool {
+		isOrphan := func(s Orphan) bool { return s.ID == r.Shard }
+		return len(r.Replicas) != 1 || r.Replicas[0].ID != r.ID || r.Unborn ||
+			slices.ContainsFunc(o.Orphans, isOrphan)
+	})
 	return o, o.checkLogs(replayed)
 }
 
@@ -346,18 +353,47 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 			return errors.Join(err, b.Close())
 		}
 	}
+	if recovered != "" {
+		if err := o.skipUnshared(e, log); err != nil {
+			return errors.Join(err, b.Close())
+		}
+	}
 	return inOrder(b.Commit, e.Flush)
+}
+
+// skipUnshared has the shards with no other replica skip revisions, as the recovered ones do. If
+// the directory is an older copy, no other node has their later ones.
+func (o *orphanage) skipUnshared(e engine.Reader, log *raftlog.Log) error {
+	for _, r := range o.unshared {
+		isPrimary, err := replica.IsPrimary(e, r.Shard) // a standby has its source's revisions
+		switch {
+		case err != nil || !isPrimary:
+		case r.Shard == kv.SystemShard:
+			err = o.skipOracle(e, log)
+		case replica.CheckNoSplit(e, log, r.Shard) == nil:
+			err = replica.SkipRevisions(e, log, r.Shard, recovery.Skip(r.Revision, o.floor))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return log.Sync()
+}
+
+// skipOracle keeps the system shard from assigning revisions again.
+func (o *orphanage) skipOracle(e engine.Reader, log *raftlog.Log) error {
+	last, err := o.lastRevision(e, log)
+	if err != nil {
+		return err
+	}
+	return errors.Join(replica.AppendOracleMark(log, recovery.Skip(last, o.floor)), log.Sync())
 }
 
 // reviveSystem keeps the system shard from assigning revisions again, and from going back
 // to a map that is older than any survivor's.
 func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.Log) error {
-	last, err := o.lastRevision(e, log)
-	if err != nil {
-		return err
-	}
-	return errors.Join(replica.AppendOracleMark(log, recovery.Skip(last, o.floor)), log.Sync(),
-		placement.ReplaceMap(b, o.known), recovery.Suspend(b, e))
+	return errors.Join(o.skipOracle(e, log), placement.ReplaceMap(b, o.known),
+		recovery.Suspend(b, e))
 }
 
 // Resume ends a recovery of the system shard by RecoverShards, as the node starts. newest is the
