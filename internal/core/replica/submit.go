@@ -23,6 +23,8 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.following.submit(now, from, req.Follow, out)
 	case !r.role.leader:
 		r.refuse(from, out)
+	case req.Sequence != nil: // the worker takes it once this leader serves
+		r.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 	case req.Decide != nil:
 		r.decisions.submit(now, from, req.Decide, out)
 	case req.Resolve != nil:
