@@ -4,6 +4,7 @@ package cli
 
 import (
 	"errors"
+	"log/slog"
 	"net/http/httptest"
 	"os/exec"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
@@ -20,8 +22,11 @@ import (
 func stocked(t *testing.T) (endpoint string) {
 	t.Helper()
 	store := kvfake.New()
-	server := httptest.NewServer(httpapi.New(store, httpapi.Options{Maintainer: store}))
+	users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+	api := httpapi.New(store, httpapi.Options{Maintainer: store, Users: users})
+	server := httptest.NewServer(api)
 	t.Cleanup(func() {
+		users.Close()
 		server.CloseClientConnections()
 		server.Close()
 	})
