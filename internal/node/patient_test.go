@@ -240,6 +240,13 @@ func (p *patient) nearQuota() {
 	p.configs[2].QuotaBytes = 0 // for its next start
 }
 
+// exceedQuota starts the third node with a quota that it has used up.
+func (p *patient) exceedQuota() {
+	p.put(0, "a", string(noise(mib)))
+	p.configs[2].QuotaBytes = mib / 2
+	p.restartThird()
+}
+
 // restartThird ends all faults, and starts the third node again.
 func (p *patient) restartThird() {
 	p.mend()

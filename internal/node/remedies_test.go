@@ -98,6 +98,7 @@ var drills = []drill{
 	{"disk error", kinds{health.NodeFailed}, (*patient).failThird, (*patient).restartThird},
 	{"no answer", kinds{verdict.NodeUnreachable}, (*patient).muteThird, (*patient).restartThird},
 	{"behind", kinds{verdict.NodeBehind}, (*patient).leaveThirdBehind, (*patient).mend},
+	{"over its quota", kinds{verdict.NoSpace}, (*patient).exceedQuota, (*patient).replaceThird},
 	{"near its quota", kinds{verdict.QuotaNear}, (*patient).nearQuota, (*patient).restartThird},
 	{
 		"joins without a majority",

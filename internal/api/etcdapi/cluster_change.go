@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
@@ -106,7 +107,7 @@ func (s *clusterServer) requireSteadyQuorum(ctx context.Context, removed kv.Node
 		}
 		affectsQuorum = affectsQuorum || n.ID == removed && n.Connected
 	}
-	if !affectsQuorum || steady > voters/2 {
+	if !affectsQuorum || verdict.IsMajority(steady, voters) {
 		return nil
 	}
 	return cmp.Or(s.api.requireRoot(ctx, "change the members"), rpctypes.ErrGRPCUnhealthy)

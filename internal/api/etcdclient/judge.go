@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -16,8 +17,8 @@ type judge struct {
 	hadPeers bool
 }
 
-// verdict is the outcome of a survey.
-type verdict struct {
+// ruling is the outcome of a survey.
+type ruling struct {
 	// strays says for each endpoint why it is not the source. It is empty for those that are, or
 	// have not answered.
 	strays []string
@@ -37,7 +38,7 @@ func (all probes) of(c kv.ClusterID) probes {
 }
 
 // decide judges a survey. source is 0 for a follower that has none yet.
-func (j *judge) decide(source kv.ClusterID, all probes) verdict {
+func (j *judge) decide(source kv.ClusterID, all probes) ruling {
 	voters := len(all.where(func(p *probe) bool { return p.loop == "" }))
 	sound := all.where(func(p *probe) bool { return p.err == nil && j.defect(p, all) == "" })
 	most, known := sound.majority(voters), source != 0
@@ -45,10 +46,10 @@ func (j *judge) decide(source kv.ClusterID, all probes) verdict {
 		source, known = sound.first(voters)
 	}
 	fitting := sound.of(source).where(func(p *probe) bool { return known && p.conflict == "" })
-	trusted := 2*len(fitting) > voters || slices.ContainsFunc(fitting, func(p *probe) bool {
-		return !j.suspects[slices.Index(all, p)]
-	})
-	v := verdict{strays: make([]string, len(all))}
+	isUnsuspected := func(p *probe) bool { return !j.suspects[slices.Index(all, p)] }
+	trusted := verdict.IsMajority(len(fitting), voters) ||
+		slices.ContainsFunc(fitting, isUnsuspected)
+	v := ruling{strays: make([]string, len(all))}
 	for i, p := range all {
 		switch {
 		case p.err != nil:
@@ -95,7 +96,7 @@ func (j *judge) defect(p *probe, all probes) string {
 // majority returns a probe of the cluster to which most voters lead, or nil.
 func (all probes) majority(voters int) *probe {
 	for _, p := range all {
-		if 2*len(all.of(p.Cluster)) > voters {
+		if verdict.IsMajority(len(all.of(p.Cluster)), voters) {
 			return p
 		}
 	}
@@ -113,5 +114,5 @@ func (all probes) first(voters int) (_ kv.ClusterID, found bool) {
 	}
 	p := all[0]
 	return p.Cluster, len(all.of(p.Cluster)) == len(all) &&
-		(p.members == nil || 2*len(p.members) >= voters)
+		(p.members == nil || !verdict.IsMajority(voters-len(p.members), voters))
 }

@@ -26,7 +26,7 @@ func parseProbe(word string) *probe {
 	return p
 }
 
-// TestJudge has surveys in a row, and the verdict on the last: + for the source, x for a stray, and
+// TestJudge has surveys in a row, and the ruling on the last: + for the source, x for a stray, and
 // then the replacement.
 func TestJudge(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -68,7 +68,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func printVerdict(v verdict, all probes) string {
+func printVerdict(v ruling, all probes) string {
 	marks := []byte(strings.Repeat("+", len(all)))
 	for i, p := range all {
 		if p.err != nil {

@@ -16,7 +16,7 @@ import (
 // survey has the probes of all endpoints, and what follows from them. It is immutable.
 type survey struct {
 	channels []*channel
-	verdict
+	ruling
 	// repeats counts the surveys before it that had the same replacement, and found no source.
 	repeats int
 	// The next survey begins at retryAt if a call needs it, and else at dueAt.
@@ -206,7 +206,7 @@ func (v *surveyor) probeAll(last *survey) *survey {
 	if want.Follower == 0 { // whatever is left of an old source has to be fenced
 		v.judge = judge{suspects: make([]bool, len(found))}
 	}
-	next.verdict = v.judge.decide(want.Source, found)
+	next.ruling = v.judge.decide(want.Source, found)
 	a, b := last.replacement, next.replacement
 	if a.Replaced && b.Replaced && a.Cluster == b.Cluster {
 		next.repeats = last.repeats + 1

@@ -152,7 +152,7 @@ func (v *Verdict) findFragileShards() {
 		}
 		isFaultless := func(r Replica) bool { return canWrite(r) && v.works(r.Node, q.ID) }
 		switch replicas := v.Shards[at].Replicas; {
-		case !isMajority(count(replicas, canWrite), len(q.Voters)):
+		case !IsMajority(count(replicas, canWrite), len(q.Voters)):
 			stalled = append(stalled, q.ID)
 		case len(q.Holders) <= 2: // it was never meant to survive a failure
 		case count(replicas, isFaultless) == len(replicas): // some only catch up: see findUnproved

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// isMajority reports whether count voters are a majority of all.
-func isMajority(count, all int) bool { return count >= majorityOf(all) }
+// IsMajority reports whether count voters are a majority of all.
+func IsMajority(count, all int) bool { return count >= majorityOf(all) }
 
 // majorityOf returns the least number of voters that are a majority of all.
 func majorityOf(all int) int { return all/2 + 1 }
@@ -15,7 +15,7 @@ func majorityOf(all int) int { return all/2 + 1 }
 // HasMajority reports whether the voters that count are a majority of all voters. It is for callers
 // that have their own evidence, and can't ask the other nodes for their status.
 func HasMajority[Voter any](voters []Voter, counts func(Voter) bool) bool {
-	return isMajority(count(voters, counts), len(voters))
+	return IsMajority(count(voters, counts), len(voters))
 }
 
 // count returns the number of items that pass a test.
@@ -59,7 +59,7 @@ func (s *Shard) lacksMajority(answers []kv.StatusAnswer) bool {
 			}
 		}
 	}
-	return silent && !isMajority(complete, len(s.Replicas))
+	return silent && !IsMajority(complete, len(s.Replicas))
 }
 
 // isElecting reports whether nothing but an election is missing: all shards are known,
@@ -80,7 +80,7 @@ func (c *Summary) hasReplicaQuorum() bool {
 				complete++
 			}
 		}
-		return !isMajority(complete, len(s.Replicas)) || s.Unconfirmed && s.Nodes == nil
+		return !IsMajority(complete, len(s.Replicas)) || s.Unconfirmed && s.Nodes == nil
 	})
 }
 
@@ -106,7 +106,7 @@ func (c *Summary) needsRecovery(s *Shard) bool {
 			}
 		}
 	}
-	return lost > 0 && (lost == down || !isMajority(len(s.Replicas)-lost, len(s.Replicas)))
+	return lost > 0 && (lost == down || !IsMajority(len(s.Replicas)-lost, len(s.Replicas)))
 }
 
 // haveNoMajority formats the message that shards lack a quorum.
@@ -133,7 +133,7 @@ func (c *Summary) MajorityAbsent(shards ...Shard) string {
 				absent++
 			}
 		}
-		if absent > 0 && !isMajority(voters-absent, voters) {
+		if absent > 0 && !IsMajority(voters-absent, voters) {
 			ids, lacking = append(ids, s.ID), append(lacking, s)
 		}
 	}

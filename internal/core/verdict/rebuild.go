@@ -61,7 +61,7 @@ func (v *Verdict) WhyNeeded(q *Quorum, node kv.NodeID) string {
 			poor = append(poor, v.NameOf(rep.Node))
 		}
 	}
-	if isMajority(len(full), len(q.Voters)) {
+	if IsMajority(len(full), len(q.Voters)) {
 		return ""
 	}
 	text := fmt.Sprintf("needs %d full copies, and without this one there is %d (%s)",

@@ -208,7 +208,7 @@ func (c *Summary) startedNodes() int { return len(c.Nodes) - c.countNodes(StateN
 // hasMajority reports whether enough voters answer the leader, as far as it is known.
 func (s *Shard) hasMajority() bool {
 	voters, responsive := s.voters()
-	return voters == 0 || isMajority(responsive, voters)
+	return voters == 0 || IsMajority(responsive, voters)
 }
 
 // voters returns the number of voters, and of those that answer their leader.

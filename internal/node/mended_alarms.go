@@ -9,17 +9,29 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+// clearAlarmsOfRemoved clears the alarms of nodes that have left the cluster, and have taken their
+// full disks or damaged data with them. Only the leader of the system shard does that.
+func (n *Node) clearAlarmsOfRemoved() {
+	for _, a := range n.alarms() {
+		if n.shards.Map().IsGone(a.Node) && n.Standing().Leader == n.self.ID {
+			_, _ = n.ClearAlarm(n.stopping, a) // it is tried again
+		}
+	}
+}
+
 // recheckPauseMax bounds the pause after a comparison that has found a problem.
 const recheckPauseMax = 10 * time.Minute
 
 // clearMendedAlarms clears the alarms for replicas that differed without a majority, once a whole
-// comparison finds that all agree again. It runs until the node stops.
+// comparison finds that all agree again, and those of removed nodes. It runs until the node
+// stops.
 //
 // A stored alarm does not say who has raised it. So this node acts only after it has seen replicas
 // differ, and leaves alone an alarm that an operator or a promotion has raised.
 func (n *Node) clearMendedAlarms() {
 	differed := map[kv.NodeID]bool{}
 	for pause := time.Second; sleep(n.stopping, pause); {
+		n.clearAlarmsOfRemoved()
 		found := n.Findings()
 		n.noteDiffering(found, differed)
 		alarms := slices.DeleteFunc(slices.Clone(n.alarms()), func(a kv.Alarm) bool {
