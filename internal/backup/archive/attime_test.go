@@ -27,7 +27,7 @@ func TestAt(t *testing.T) {
 			defer timeline.Record(c, func(ctx context.Context) (kv.Revision, time.Time) {
 				rev, _ := timeline.Current(ctx, c)
 				return rev, time.Now()
-			}, func() bool { return true }, slog.New(slog.DiscardHandler))()
+			}, slog.New(slog.DiscardHandler))()
 			for range 6 {
 				time.Sleep(25 * time.Minute)
 				if _, err := kv.Put(t.Context(), c, kv.PutRequest{Key: []byte("k")}); err != nil {

@@ -96,7 +96,7 @@ func (h *host) sample(s *kvfake.Store) {
 	h.t.Cleanup(timeline.Record(s, func(ctx context.Context) (kv.Revision, time.Time) {
 		rev, _ := timeline.Current(ctx, s)
 		return rev, time.Now()
-	}, func() bool { return true }, slog.New(slog.DiscardHandler)))
+	}, slog.New(slog.DiscardHandler)))
 }
 
 // add makes a tenant with keys, in place of any of its name.
