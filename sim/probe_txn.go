@@ -20,8 +20,8 @@ type txnSight struct {
 	// transaction was aborted.
 	decided, told, over bool
 	decider             kv.NodeID
-	// decidedAt is the time of the first such answer.
-	decidedAt Time
+	// decidedAt is the time of the first such answer, commitAskedAt that of the last request.
+	decidedAt, commitAskedAt Time
 	// batch tells that it has writes at several revisions.
 	batch bool
 }
@@ -48,7 +48,8 @@ func (p *probe) asked(from *node, to kv.NodeID, r *wire.Request) {
 		}
 	case r.Decide != nil:
 		p.deciding[q] = r.Decide.Txn
-		p.txn(r.Decide.Txn).batch = mvcc.IsBatch(r.Decide.Effect)
+		t := p.txn(r.Decide.Txn)
+		t.batch, t.commitAskedAt = mvcc.IsBatch(r.Decide.Effect), p.c.now
 	case r.Prepare != nil && len(r.Prepare.Locks) > 0:
 		t := p.txn(r.Prepare.Txn)
 		t.primary, t.asked = r.Prepare.Primary, p.c.now

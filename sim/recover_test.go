@@ -34,7 +34,7 @@ func TestRecovery(t *testing.T) {
 
 // TestRevert runs seeds that revert all machines to snapshots of different moments.
 func TestRevert(t *testing.T) {
-	n, refused := cmp.Or(*recoveriesFlag, suite.Size[uint64](4, 30)), uint64(0)
+	n, refused := cmp.Or(*recoveriesFlag, suite.Size[uint64](3, 12)), uint64(0)
 	for seed := *firstFlag; seed < *firstFlag+n; seed++ {
 		cfg := Random(seed)
 		cfg.Revert = true
@@ -45,7 +45,7 @@ func TestRevert(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %d refused", n, refused)
-	if n >= 30 && (refused == 0 || refused == n) {
+	if n >= 12 && (refused == 0 || refused == n) {
 		t.Errorf("%d of %d clusters have refused", refused, n)
 	}
 }

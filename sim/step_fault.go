@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -197,12 +198,32 @@ func (c *cluster) clearingTime() Time {
 	return 0
 }
 
+// hasLocksOfFailedCommit reports whether a transaction has locks whose coordinator has asked for
+// its commit after a time, in vain. Its deadline may pass then, long after the faults.
+func (c *finalChecks) hasLocksOfFailedCommit(after Time) bool {
+	for id, t := range c.probe.txns {
+		if t.decided || t.commitAskedAt <= after {
+			continue
+		}
+		for _, s := range c.allShards() {
+			key := keyspace.TxnKey(nil, s.ID, keyspace.KindPrepare, id.Node, id.Seq)
+			for _, node := range c.order {
+				if _, err := c.nodes[node].engine.Get(key); err == nil {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
 // checkLocks checks that all locks are released in time, however often their leaders change.
 func (c *finalChecks) checkLocks() {
 	limit := Time(c.cfg.stretch(orphanedMax))
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		switch {
 		case c.now < c.root.history.Healed+limit+c.clearingTime():
+		case c.hasLocksOfFailedCommit(c.now - limit):
 		case !c.ready():
 			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
 		default:

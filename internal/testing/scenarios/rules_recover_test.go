@@ -142,6 +142,7 @@ func TestRecoveryKeepsNoWriteWithoutTheOneBefore(t *testing.T) {
 			st.must(st.await(both).Err)
 			st.Wait(100 * time.Millisecond)
 			st.goOnAlone(h)
+			h.Flush()
 			h.Kill()
 			h.Check()
 		})
