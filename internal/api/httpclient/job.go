@@ -79,7 +79,7 @@ func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) e
 			return err
 		case report != nil:
 			return json.Unmarshal(report, result)
-		case line.Progress != nil:
+		case line.Progress != nil && job.Progress != nil:
 			job.Progress(*line.Progress)
 		}
 	}

@@ -88,16 +88,6 @@ func TestBatchSharesOneDecision(t *testing.T) {
 	})
 }
 
-// triesOf returns how many tries commit a number of contending transactions.
-func (h *node) triesOf(txns int) int {
-	ops := h.contend(writesBoth(txns)...)
-	tries := h.st.countDecisions()
-	for _, o := range ops {
-		h.st.must(h.st.await(o).Err)
-	}
-	return len(tries)
-}
-
 // One transaction of a batch fails, and one expires while it waits. The others don't notice.
 func TestBatchLeavesOutFailures(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
