@@ -36,7 +36,7 @@ func (fs Findings) CountsForQuorum(node kv.NodeID, shard kv.ShardID) bool {
 // HasFailed reports whether no shard can rely on a node.
 func (fs Findings) HasFailed(node kv.NodeID) bool {
 	return fs.any(node, func(f kv.Finding) bool {
-		return f.Severity == kv.SeverityFailed && f.Shard == nil && f.Peer == 0
+		return f.Shard == nil && f.Peer == 0 && f.Severity == kv.SeverityFailed
 	})
 }
 
