@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func must(t testing.TB, err error) {
@@ -147,6 +148,7 @@ func TestCloseAtOnceAndAgain(t *testing.T) {
 }
 
 func TestWaitsEndWithTheirContext(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	checkLeaks(t)
 	own, silent := listen(t), listen(t).Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

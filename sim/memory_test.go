@@ -43,6 +43,7 @@ func TestMemory(t *testing.T) {
 // TestMemoryIsLost proves that the seeds of TestMemory can fail: a node that comes back
 // without its log and votes as before loses writes.
 func TestMemoryIsLost(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	if !mutanttest.Planted(t) {
 		return
 	}

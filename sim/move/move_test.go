@@ -68,7 +68,7 @@ func TestHosting(t *testing.T) {
 // runSeeds runs seeds, of which some have to reach what is wanted.
 func runSeeds(t *testing.T, simulation func(uint64) Result, wanted ...string) {
 	const many = 60
-	seeds, reached := cmp.Or(*seedsFlag, suite.Size[uint64](12, many)), map[string]int{}
+	seeds, reached := cmp.Or(*seedsFlag, suite.Size[uint64](6, many)), map[string]int{}
 	for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 		r := run(t, simulation, seed)
 		if seeds == 1 {

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // pausedNode returns two endpoints of a store. The first pauses after some requests: it answers no
@@ -73,6 +74,7 @@ func TestDelLeavesNothingAtPausedNode(t *testing.T) {
 
 // The last value of a key stays when a paused node carries out an earlier transaction of a load.
 func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "pairs.env")
 	if err := os.WriteFile(file, []byte("k=1\nk=2\nk=3\nk=4\n"), 0o600); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest/cluster"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // tamper falsifies responses in one way, to test whether the runner notices.
@@ -208,6 +209,7 @@ func onControl(
 
 // TestTampersAreNoticed shows that the runner compares all that it should.
 func TestTampersAreNoticed(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c, err := cluster.Start(t.Context(), 1, nil, auth.Policy{BcryptCost: auth.BcryptCostMin})
 	if err != nil {

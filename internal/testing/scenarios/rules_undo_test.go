@@ -130,13 +130,13 @@ func TestUndoResumes(t *testing.T) {
 		in := st.inspector(func(req *worker.Request) error {
 			if isWrite(req) && len(req.Txn.Success) == 128 {
 				if writes++; writes == 2 {
-					return kv.ErrStopped
+					return context.Canceled // an undo would wait for an error that passes
 				}
 			}
 			return nil
 		})
 		_, err := in.Undo(t.Context(), req, new(inspect.Progress))
-		if !errors.Is(err, kv.ErrStopped) {
+		if !errors.Is(err, context.Canceled) {
 			st.Failf("the first undo: %v", err)
 		}
 		st.restartWithout(st.node(1))
