@@ -24,9 +24,15 @@ import (
 
 // Test runs a test in a bubble of testing/synctest, in parallel with other tests. The bubble's
 // clock begins at today's date, since restores take their revisions from the date.
+//
+// With the build tag rocksdb, the test runs in real time, and Runs reports false.
 func Test(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
+	if needsRealTime {
+		test(t)
+		return
+	}
 	today := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		Wait(time.Until(today))
