@@ -138,12 +138,11 @@ func (c *conn) removeStream(id uint32) {
 	c.mu.Lock()
 	st := c.streams[id]
 	if st != nil {
-		delete(c.streams, id)
+		c.forgetLocked(st)
 		if st.handler.hasStarted() {
 			st.abandoned = true
 			c.abandoned++
 		}
-		st.wakeLocked()
 		c.closeIfDoneLocked()
 	}
 	c.mu.Unlock()

@@ -84,7 +84,6 @@ func (st *stream) endUnread() {
 	}
 	st.conn.mu.Lock()
 	st.abortLocked(code)
-	st.wakeLocked()
 	st.conn.mu.Unlock()
 	st.cancel(context.Canceled)
 	st.conn.flush()

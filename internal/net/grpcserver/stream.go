@@ -243,10 +243,17 @@ func (st *stream) abort(code http2.ErrCode) {
 // abortLocked is abort with c.mu held. It does not flush.
 func (st *stream) abortLocked(code http2.ErrCode) {
 	if c := st.conn; c.streams[st.id] == st {
-		delete(c.streams, st.id)
+		c.forgetLocked(st)
 		c.out.reset(st.id, code)
 		c.closeIfDoneLocked()
 	}
+}
+
+// forgetLocked removes an open stream. It wakes a handler that waits to send there, because
+// nothing else would, not even the end of the connection. c.mu is held.
+func (c *conn) forgetLocked(st *stream) {
+	delete(c.streams, st.id)
+	st.wakeLocked()
 }
 
 // sendHeaderLocked sends the header of the response, unless it was sent. c.mu is held.
@@ -271,7 +278,7 @@ func (c *conn) sendTrailersLocked(st *stream, s *status.Status) {
 	if c.streams[st.id] != st {
 		return // the client has gone
 	}
-	delete(c.streams, st.id)
+	c.forgetLocked(st)
 	switch {
 	case st.method == relayed:
 		st.endRelayLocked()
