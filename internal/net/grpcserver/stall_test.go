@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -111,5 +112,28 @@ func TestSlowWindowsKeepACall(t *testing.T) {
 		}
 		synctest.Wait()
 		limit.check(t, 0, map[codes.Code]int{codes.OK: 1})
+	})
+}
+
+// A handler may return while another goroutine still sends, as when the node stops. That goroutine
+// must not wait for the window of a stream that is gone.
+func TestSenderEndsWithItsHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sent := make(chan error, 1)
+		cc := startPiped(t, &echo{bidi: func(stream grpc.ServerStream) error {
+			go func() { sent <- stream.SendMsg(wrapperspb.Bytes(make([]byte, 1<<20))) }()
+			time.Sleep(time.Second)
+			return nil
+		}})
+		chat(t, t.Context(), cc) // the client reads nothing, so its window fills
+		time.Sleep(2 * time.Second)
+		select {
+		case err := <-sent:
+			if err == nil {
+				t.Error("the message was sent without a window")
+			}
+		default:
+			t.Error("the sender still waits")
+		}
 	})
 }
