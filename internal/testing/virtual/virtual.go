@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -28,7 +29,10 @@ import (
 // With the build tag rocksdb, the test runs in real time, and Runs reports false.
 func Test(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	t.Parallel()
+	// A bubble computes without a pause. On one thread it would starve the tests in real time.
+	if needsRealTime || runtime.GOMAXPROCS(0) > 1 {
+		t.Parallel()
+	}
 	if needsRealTime {
 		test(t)
 		return
