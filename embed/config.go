@@ -35,8 +35,8 @@ type Config struct {
 	Name string
 
 	// ClientAddr and PeerAddr are where the server listens for clients and for other nodes. Port 0
-	// picks a free port. The default is 127.0.0.1:0, or for PeerAddr the node's address in
-	// InitialCluster.
+	// picks a free port, and for PeerAddr that of the last start in Dir if it is still free. The
+	// default is 127.0.0.1:0, or for PeerAddr the node's address in InitialCluster.
 	ClientAddr, PeerAddr string
 	// PeerListener replaces PeerAddr, for callers that need the address before Start. The server
 	// closes it, also if Start fails.
@@ -81,11 +81,11 @@ func (c Config) open() (r *config.Resolved, l server.Listeners, err error) {
 		return nil, l, err
 	}
 	if l.Peer == nil {
-		l.Peer, err = bind("peer", &s.Peer, notation.PeerPort)
+		l.Peer, err = bind("peer", &s.Peer, notation.PeerPort, lastPeerPort(c.Dir))
 	} else {
 		s.Peer = l.Peer.Addr().String()
 	}
-	client, clientErr := bind("client", &s.Client, notation.ClientPort)
+	client, clientErr := bind("client", &s.Client, notation.ClientPort, 0)
 	l.Clients = []net.Listener{client}
 	if err := errors.Join(clientErr, err); err != nil {
 		return nil, l, err
@@ -144,26 +144,6 @@ func (c Config) settings() (config.Config, error) {
 	s.ClientCertRequired, s.PeerCerts.Authority = c.ClientCAFile != "", c.PeerCAFile
 	s.CompactionRetention = c.Retention.String()
 	return s, nil
-}
-
-// bind listens on the address of a flag, and writes the bound port into it. It keeps the scheme,
-// which must agree with the TLS settings, and the host's name, which a certificate may need.
-func bind(flag string, text *string, defaultPort int) (net.Listener, error) {
-	address, err := notation.ParseListenAddress(*text, defaultPort)
-	if err != nil {
-		return nil, fmt.Errorf("--%s is %q: %w", flag, *text, err)
-	}
-	l, err := server.Bind(flag, address.String())
-	if err != nil {
-		return nil, err
-	}
-	address.Port = l.Addr().(*net.TCPAddr).Port
-	if scheme, _, isURL := strings.Cut(*text, "://"); isURL {
-		*text = scheme + "://" + address.String()
-	} else {
-		*text = address.String()
-	}
-	return l, nil
 }
 
 // canonical returns the absolute path of dir, without links. Within one process, the lock of a

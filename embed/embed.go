@@ -59,6 +59,12 @@ func start(ctx context.Context, c *config.Resolved, listeners server.Listeners) 
 	if err != nil {
 		return nil, fmt.Errorf("miruvor: %w", err)
 	}
+	if c.Node.Dir != "" {
+		if err := recordPeerPort(c.Node.Dir, listeners.Peer); err != nil {
+			// The node also starts on a full disk, and one new port alone does no harm.
+			c.Node.Logger.Warn("the next start will take another peer port", "error", err)
+		}
+	}
 	running, stop := context.WithCancelCause(context.Background())
 	s := &Server{
 		endpoint: c.ClientURL(), stop: stop,

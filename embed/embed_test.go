@@ -78,6 +78,38 @@ func TestRestartOnOtherPorts(t *testing.T) {
 	}
 }
 
+func TestClusterOnFreePortsRestarts(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	checkLeaks(t)
+	a := Config{Name: "a", Dir: t.TempDir(), PeerListener: listen(t)}
+	b := Config{Name: "b", Dir: t.TempDir(), Join: []string{a.PeerListener.Addr().String()}}
+	c := Config{Name: "c", Dir: t.TempDir(), Join: b.Join}
+	servers := []*Server{startReady(t, a), startReady(t, b), startReady(t, c)}
+	must(t, put(t, servers[2], "k"))
+	for _, s := range servers {
+		must(t, s.Close())
+	}
+
+	// Another program has taken the port of c, which then has to find the others.
+	taken, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(lastPeerPort(c.Dir)))
+	must(t, err)
+	defer taken.Close()
+	a.PeerListener = nil
+	for i, config := range []Config{a, b, c} {
+		servers[i], err = Start(t.Context(), config)
+		must(t, err)
+		defer servers[i].Close()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	for _, s := range servers {
+		must(t, s.Ready(ctx))
+		if got := count(t, s); got != 1 {
+			t.Errorf("%d keys, want 1", got)
+		}
+	}
+}
+
 func TestServersAreIndependent(t *testing.T) {
 	checkLeaks(t)
 	t.Chdir(t.TempDir())
