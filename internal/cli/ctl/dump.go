@@ -12,7 +12,6 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/pairfile"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // outputSheet is CSV with --spreadsheet.
@@ -31,6 +30,7 @@ func newDump() *cobra.Command {
 		output: term.NewChoice(term.OutputJSON, pairfile.CSV, pairfile.Env, pairfile.Properties),
 	}
 	var forSheet bool
+	var drop string
 	cmd := &cobra.Command{
 		Use:   "dump [FILE | -]",
 		Short: "Write keys and values to a CSV, JSON or key=value file",
@@ -38,9 +38,9 @@ func newDump() *cobra.Command {
 all as of one revision. Without --prefix, --start and --end it is every key. The format
 is that of the file's name: .csv, .jsonl, .env or .properties. miruvor load reads them all.
 
-Only JSON can hold bytes that are no text. In CSV, text that a spreadsheet would run as a
-formula has an apostrophe in front, which load removes. With --spreadsheet, text that it
-would turn into a number or a date is written as ="007", which load reads as 007.
+Only JSON can hold leases, and bytes that are no text. In CSV, text that a spreadsheet would
+run as a formula has an apostrophe in front, which load removes. With --spreadsheet, text that
+it would turn into a number or a date is written as ="007", which load reads as 007.
 
 For a whole cluster with its leases, users and tenants, make a backup.`,
 		Example: `  miruvor dump settings.csv --prefix app/
@@ -69,6 +69,7 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 				}
 				s.output.Value = outputSheet
 			}
+			s.dropsLeases = drop != ""
 			err := s.run(cmd, nil)
 			if err == nil && !slices.ContainsFunc(rangeFlags, cmd.Flags().Changed) {
 				s.noteTenants(cmd, ", or save all with miruvor backup")
@@ -79,6 +80,8 @@ For a whole cluster with its leases, users and tenants, make a backup.`,
 	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
 	s.reading = addReading(cmd, s.Remote, func([]string) (kv.Range, error) { return s.keys() })
 	term.AddChoice(cmd, s.output, "format", "", "format of the file")
+	term.ChoiceVar(cmd, &drop, []string{"lease"}, "drop", "",
+		"what a format other than JSON may lose")
 	cmd.Flags().BoolVar(&forSheet, "spreadsheet", false,
 		"write CSV in which a spreadsheet keeps 007 and 1.10 as text")
 	return term.AcceptJSON(cmd)
@@ -103,23 +106,16 @@ func dumpFormat(file string) (string, error) {
 // filePrinter prints keys in a format that load reads.
 type filePrinter struct {
 	to pairfile.Writer
-	// leased counts the keys with a lease, for which these formats have no place. notes is told.
-	leased int64
-	notes  io.Writer
+	// dropsLeases lets keys with a lease pass, although these formats have no place for it.
+	dropsLeases bool
 }
 
 func (p *filePrinter) print(pair *kv.KeyValue) error {
-	if pair.Lease != 0 {
-		p.leased++
+	if pair.Lease != 0 && !p.dropsLeases {
+		return fmt.Errorf("the key %q has a lease, which this format can't hold, so a copy from "+
+			"the file would never expire: dump to a .jsonl file, or add --drop lease", pair.Key)
 	}
 	return p.to.Write(pair.Key, pair.Value)
 }
 
-func (p *filePrinter) end() error {
-	if p.leased > 0 {
-		fmt.Fprintf(p.notes, "This format has no leases: loaded from it, %s of the keys would "+
-			"never expire. JSON names their leases, and a backup keeps them.\n",
-			notation.Grouped(p.leased))
-	}
-	return p.to.Flush()
-}
+func (p *filePrinter) end() error { return p.to.Flush() }

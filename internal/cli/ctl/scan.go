@@ -31,6 +31,8 @@ type scanCommand struct {
 	keysOnly bool
 	reverse  bool
 	count    bool
+	// dropsLeases is dump's --drop lease.
+	dropsLeases bool
 }
 
 func newScan() *cobra.Command {
@@ -181,7 +183,7 @@ func (s *scanCommand) print(
 		cancel(fmt.Errorf("nothing came for %v", s.timeout))
 	})
 	defer watchdog.Stop()
-	printer := s.printer(out, cmd.ErrOrStderr())
+	printer := s.printer(out)
 	done := int64(0)
 	for pair, err := range client.Scan(ctx, req) {
 		if err == nil {
@@ -203,12 +205,12 @@ type pairPrinter interface {
 	end() error
 }
 
-func (s *scanCommand) printer(out, notes io.Writer) pairPrinter {
+func (s *scanCommand) printer(out io.Writer) pairPrinter {
 	if s.output.Value == term.OutputJSON {
 		return &jsonPrinter{out: bufio.NewWriter(out), keysOnly: s.keysOnly}
 	}
 	if writer := fileWriters[s.output.Value]; writer != nil {
-		return &filePrinter{to: writer(out), notes: notes}
+		return &filePrinter{to: writer(out), dropsLeases: s.dropsLeases}
 	}
 	return &tablePrinter{
 		table:  tabwriter.NewWriter(out, 0, 0, 2, ' ', 0),
