@@ -187,6 +187,9 @@ func testMetricsAndCheck(t *testing.T, s Subject) {
 	if len(e.Metrics()) == 0 {
 		t.Fatal("no metrics")
 	}
+	if tables, hasTables := e.Metrics()["tables"]; hasTables && tables < 1 {
+		t.Fatalf("the metrics count %v tables after a flush", tables)
+	}
 	for name := range e.Metrics() {
 		for _, c := range name {
 			if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' {

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <cstdarg>
 #include <cstdio>
+#include <cstdlib>
 #include <utility>
 
 #include <rocksdb/cache.h>
@@ -378,8 +379,9 @@ rocks_result rocks_ingest(rocks_db* d, const char* const* paths, size_t n) {
 }
 
 uint64_t rocks_number(rocks_db* d, const char* name) {
-  uint64_t n = 0;
-  return d->db->GetIntProperty(name, &n) ? n : 0;
+  // RocksDB has some numbers, such as the tables of a level, only as text.
+  std::string text;
+  return d->db->GetProperty(name, &text) ? std::strtoull(text.c_str(), nullptr, 10) : 0;
 }
 
 void rocks_reads(rocks_db* d, uint64_t counts[4]) {
