@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,16 +12,18 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStoppingLeaderAnswers: a leader that has to stop has writes in flight for clients
 // of other nodes. All of them are answered, and none has an unknown outcome. That is also so
 // if it has lost its leaderships a moment before.
-func TestStoppingLeaderAnswers(t *testing.T) {
-	t.Parallel()
+func TestStoppingLeaderAnswers(t *testing.T) { virtual.Test(t, testStoppingLeaderAnswers) }
+
+func testStoppingLeaderAnswers(t *testing.T) {
 	// So that many writes are in flight when the next leader is elected.
 	disk := faultfs.New(vfs.Default, 1)
-	disk.Inject(faultfs.Fault{Ops: faultfs.Sync, Delay: 20 * time.Millisecond})
+	disk.Inject(faultfs.Fault{Ops: faultfs.Sync, Files: "/log/", Delay: 20 * time.Millisecond})
 	hooks := testHooks{fs: disk, handoverMax: giveUp}
 	c := newClusterOf(t, 3, Cluster{Shards: 1}, Config{hooks: hooks})
 	c.awaitAll()
@@ -56,7 +57,7 @@ func TestStoppingLeaderAnswers(t *testing.T) {
 		awaitPuts(100)
 		for _, thread := range c.nodes[leader].threads.get() {
 			for round%2 == 1 && thread.isNeeded(t.Context()) {
-				runtime.Gosched()
+				virtual.Wait(100 * time.Microsecond)
 			}
 		}
 		c.stop(leader)
