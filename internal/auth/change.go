@@ -137,6 +137,9 @@ func GrantRole(user, role string) Change {
 			return t, errUnchanged
 		}
 		u.Roles = slices.Insert(slices.Clone(u.Roles), at, role)
+		if home := t.named(u.Tenant); home != nil && home.HasOwnKeys() {
+			u.Limited = true // also if the same change goes on to revoke the role
+		}
 		return t.withUsers(replaced(t.Users, i, u)), nil
 	}
 }

@@ -105,12 +105,7 @@ func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 // only reads needs it afterwards too, as in Range.
 func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	before, q := g.known.Load(), target{txn: &req}
-	var mayJoin string // the caller, if it is a user that can join a tenant
 	allowed := func(u *User, r *rights) error {
-		mayJoin = ""
-		if r.home == defaultTenant && !r.root {
-			mayJoin = u.Name
-		}
 		if r.root && !r.outdated {
 			return g.checkTwinLeases(ctx, r.view.catalog, q)
 		}
@@ -127,8 +122,8 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	case err != nil || g.unchangedSince(before):
 	case mvcc.ReadOnly(&req):
 		_, err = g.admit(ctx, q, allowed)
-	case mayJoin != "":
-		err = g.confirmStayed(ctx, mayJoin)
+	case Behalf(ctx) != "":
+		err = g.confirmStayed(ctx, Behalf(ctx))
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err

@@ -44,6 +44,36 @@ func (k *Keeper) hold(
 // isHeld reports whether the user's requests have to wait.
 func (r *rights) isHeld() bool { return r.held && time.Since(r.view.parsed) < holdMax }
 
+// Behalf returns the user that an admitted request is for, if that can still join a tenant. A
+// standby names the user to its source, which is the first to know of a join.
+func Behalf(ctx context.Context) string {
+	if s := sessionOf(ctx); s != nil {
+		if user := s.mayJoin.Load(); user != nil {
+			return *user
+		}
+	}
+	return ""
+}
+
+// noteMayJoin sets the result of Behalf for a call of u. It refuses a standby's request for a user
+// that is joining a tenant, or has joined one: the standby has sent it to the keys left behind.
+func (s *session) noteMayJoin(u *User, r *rights) error {
+	switch {
+	case s == nil:
+	case r.home != defaultTenant:
+		s.mayJoin.Store(nil)
+	case !r.root:
+		s.mayJoin.Store(&u.Name)
+	case s.Behalf != "":
+		o := r.view.rights[s.Behalf]
+		if o != nil && (o.isHeld() || o.home != nil && o.home.HasOwnKeys()) {
+			return errPaused
+		}
+		s.mayJoin.Store(&s.Behalf)
+	}
+	return nil
+}
+
 // confirmStayed is for a write of a user of the default tenant, during which the view has changed.
 // If the user has joined a tenant, the write may have come after the check of the hold.
 func (k *Keeper) confirmStayed(ctx context.Context, user string) error {

@@ -1,7 +1,5 @@
 package auth
 
-import "slices"
-
 // IsLimited reports whether a user in a tenant with a key space of its own has only the permissions
 // of its roles. Otherwise it may use all keys there.
 //
@@ -21,16 +19,17 @@ func (t *Tables) IsLimited(u *User) bool {
 	return u.Limited || reads && !writes
 }
 
-// limitUsers marks the users who bring a role to their tenant, or get one there. The mark stays, so
-// that the loss of its last role gives a user no rights.
+// limitUsers marks the users who bring a role to their tenant, as GrantRole marks those who get one
+// there. The mark stays, so that the loss of its last role gives a user no rights.
 func limitUsers(before, after *Tables) {
 	for i, u := range after.Users {
 		if home := after.named(u.Tenant); u.Limited || home == nil || !home.HasOwnKeys() {
 			continue
 		}
 		old, _ := before.User(u.Name)
-		isNew := func(role string) bool { return old.Tenant != u.Tenant || !old.Has(role) }
-		if slices.ContainsFunc(u.Roles, isNew) || before.IsLimited(&old) && !after.IsLimited(&u) {
+		// The roles from before the change count too, since it may revoke them as the user joins.
+		brings := old.Tenant != u.Tenant && len(old.Roles)+len(u.Roles) > 0
+		if brings || before.IsLimited(&old) && !after.IsLimited(&u) {
 			u.Limited = true
 			after.Users = replaced(after.Users, i, u)
 		}

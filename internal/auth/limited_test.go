@@ -1,6 +1,7 @@
 package auth_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -31,6 +32,29 @@ func TestRolesCountInATenant(t *testing.T) {
 			h.is(err, kv.ErrPermissionDenied)
 			h.is(h.there.Change(h.by("root"), steps[2]), nil)
 			h.is(h.put("eve", "a"), kv.ErrPermissionDenied)
+		})
+	}
+}
+
+func TestOneChangeThatAlsoRevokesGivesNoRights(t *testing.T) {
+	grant, join := auth.GrantRole("eve", "viewer"), auth.JoinTenant("shop", []string{"eve"})
+	revoke := auth.RevokeRole("eve", "viewer")
+	for name, steps := range map[string][]auth.Change{
+		"join and revoke":        {grant, auth.All(join, revoke)},
+		"revoke and join":        {grant, auth.All(revoke, join)},
+		"join and set no roles":  {grant, auth.All(join, auth.SetRoles("eve", nil))},
+		"join and delete role":   {grant, auth.All(join, auth.DeleteRole("viewer"))},
+		"join, grant and revoke": {auth.All(join, grant, revoke)},
+		"grant and revoke":       {join, auth.All(grant, revoke)},
+	} {
+		inHosting(t, func(h *hostCluster) {
+			h.is(h.create(h.there, auth.NewTenant{Name: "shop"}), nil)
+			for _, change := range append([]auth.Change{addViewer}, steps...) {
+				h.is(h.there.Change(h.by("root"), change), nil)
+			}
+			if err := h.put("eve", "a"); !errors.Is(err, kv.ErrPermissionDenied) {
+				h.t.Errorf("%s: a put returns %v", name, err)
+			}
 		})
 	}
 }

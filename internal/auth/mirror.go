@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Equal reports whether two tables allow the same, by the same passwords. It ignores revisions,
@@ -59,6 +61,29 @@ func (t *Tables) Adopt(source *Tables) Tables {
 		next.Users[i].Share = source.Users[i].Share
 	}
 	return next
+}
+
+// WithoutJoins returns t, in which some users have not left the default tenant yet. A user whose
+// roles would allow it more there than in the tables before gets no tenant, and so no rights.
+func (t Tables) WithoutJoins(users []User, before *Tables) *Tables {
+	t.Users = slices.Clone(t.Users)
+	for _, joiner := range users {
+		i, _ := t.findUser(joiner.Name)
+		u := &t.Users[i]
+		old, _ := before.User(u.Name)
+		u.Tenant, u.TenantID = "", 0
+		if old.Tenant != "" || !rightsOf(before, &old).include(rightsOf(&t, u)) {
+			u.Tenant = DeletedTenant
+		}
+	}
+	return &t
+}
+
+// ReaderOf returns a function that reports whether a user may read a key.
+func (t *Tables) ReaderOf(user string) func(key []byte) bool {
+	u, _ := t.User(user) // one that does not exist has no permissions
+	r := rightsOf(t, &u)
+	return func(key []byte) bool { return r.mayRead(kv.PointRange(key)) }
 }
 
 // Same is Equal that also compares the revisions, and all that etcd's API lacks.

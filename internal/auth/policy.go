@@ -26,6 +26,8 @@ type Policy struct {
 	IgnoreCommonNames bool
 	// PrefixTenants makes a tenant of each prefix that is all that a user may use.
 	PrefixTenants bool
+	// CompactsByCount says that automatic compaction keeps a number of revisions.
+	CompactsByCount bool
 	// ReadOnly refuses clients' changes of users, roles and tenants.
 	ReadOnly bool
 	// Temp is the directory for temporary files.

@@ -128,6 +128,9 @@ func (r *rights) routeByKeys(chosen *Tenant, q target) (*Tenant, error) {
 func (r *rights) enter(ctx context.Context, u *User, q target) (*Tenant, error) {
 	s := sessionOf(ctx)
 	t, err := r.route(u, s.asked(), q)
+	if err == nil {
+		err = s.noteMayJoin(u, r)
+	}
 	if err != nil {
 		return nil, err
 	}

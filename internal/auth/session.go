@@ -20,6 +20,8 @@ type Credentials struct {
 
 	// Tenant is the tenant that the caller asks for, if any. Only root has a choice.
 	Tenant string
+	// Behalf is the user of the default tenant whose request a standby passes on, if any.
+	Behalf string
 }
 
 // session is one request or stream of a client.
@@ -34,6 +36,8 @@ type session struct {
 	cluster atomic.Uint64
 	// inDefault serves a range of several tenants with the keys of the default one.
 	inDefault atomic.Bool
+	// mayJoin is the user that the request is for, if that can join a tenant: see Behalf.
+	mayJoin atomic.Pointer[string]
 	// parent is the session that this one was forked from, if any.
 	parent *session
 	// tokenAccepted is set in the root, once the token has been found valid.

@@ -56,7 +56,7 @@ func (k *Keeper) KnownAccount(ctx context.Context, c Credentials) *admission.Acc
 	if v == nil || !v.tables.Enabled || k.policy.Sharer == nil {
 		return nil
 	}
-	c.Tenant = "" // it is unchecked, and must not fill the cache
+	c.Tenant, c.Behalf = "", "" // they are unchecked, and must not fill the cache
 	cache := k.accounts.Load()
 	if cache == nil || cache.view != v {
 		cache = &accountCache{view: v}

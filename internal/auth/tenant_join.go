@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/versions"
 )
@@ -56,6 +57,12 @@ const joinMargin = 10_000_000
 // seen. Otherwise a watch that resumes at its last revision would hear nothing. The history stays,
 // since the tenant may have other users. It returns the view that the change has to replace.
 func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*view, error) {
+	if !hasNewcomers(&v.tables, after) {
+		return v, nil
+	}
+	if err := k.checkOwnsCatalog(); err != nil { // a standby can't pass a join to its source
+		return v, err
+	}
 	all, err := k.checkJoins(ctx, v, after)
 	if err != nil || len(all) == 0 {
 		return v, err
@@ -63,12 +70,10 @@ func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*vie
 	var users []string
 	for _, c := range all {
 		users = append(users, c.user)
-		if c.seen <= kv.FirstRevision {
+		if c.skipTo == 0 {
 			continue
 		}
-		_, err = c.to.BumpRevision(ctx, c.seen+joinMargin)
-		// A tenant that follows a source can't skip. A user without keys comes from that source.
-		if err != nil && (!errors.Is(err, kv.ErrInvalid) || c.had > 0) {
+		if _, err = c.to.BumpRevision(ctx, c.skipTo); err != nil {
 			return v, fmt.Errorf("user %q would go back in revisions: %w", c.user, err)
 		}
 	}
@@ -83,18 +88,62 @@ func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*vie
 				}
 			}
 		}
-		return nil
+		return k.checkOwnsCatalog() // a standby may have taken over meanwhile
+	})
+}
+
+// hasNewcomers reports whether a change gives a user to a tenant with a key space of its own.
+func hasNewcomers(before, after *Tables) bool {
+	return slices.ContainsFunc(after.Users, func(u User) bool {
+		old, _ := before.User(u.Name)
+		to := after.named(u.Tenant)
+		return old.Tenant != u.Tenant && to != nil && to.HasOwnKeys()
 	})
 }
 
 // checkJoins refuses a change that would change the keys of a user without an event.
 func (k *Keeper) checkJoins(ctx context.Context, v *view, after *Tables) ([]*comparison, error) {
 	all, err := joins(v, after)
+	if len(all) > 0 { // a node of the previous release would not hold the user's writes
+		err = feature.Joins.Check(k.host.Level())
+	}
 	compared := make([]*comparison, len(all))
 	for i := 0; i < len(all) && err == nil; i++ {
-		compared[i], err = k.checkJoin(ctx, &v.tables, &all[i])
+		if compared[i], err = k.checkJoin(ctx, &v.tables, &all[i]); err == nil {
+			err = k.planSkip(ctx, compared[i])
+		}
 	}
 	return compared, err
+}
+
+// planSkip sets c.skipTo, unless the tenant is far enough ahead of the user. Compaction by count
+// takes skipped revisions for history, so with it planSkip refuses a tenant that has a history.
+func (k *Keeper) planSkip(ctx context.Context, c *comparison) error {
+	if c.to == nil || c.seen <= kv.FirstRevision {
+		return nil
+	}
+	current, err := c.to.BumpRevision(ctx, kv.FirstRevision) // it skips nothing
+	switch {
+	case errors.Is(err, kv.ErrInvalid) && c.had == 0:
+		return nil // the tenant follows a source, and a user without keys comes from there
+	case err != nil:
+		return fmt.Errorf("user %q would go back in revisions: %w", c.user, err)
+	case current >= c.seen+joinMargin:
+		return nil
+	}
+	c.skipTo = c.seen + 2*joinMargin // so the next users need no skip
+	if !k.policy.CompactsByCount || current == kv.FirstRevision {
+		return nil
+	}
+	_, err = c.to.Range(ctx, kv.RangeRequest{Revision: current - 1, Limit: 1, KeysOnly: true})
+	if errors.Is(err, kv.ErrCompacted) {
+		return nil
+	}
+	return cmp.Or(err, kv.Because(ErrNotAllowed, "the tenant %q has to skip revisions for user "+
+		"%q, and auto-compaction-mode revision would then delete all its history. Give the "+
+		"clients a new user, which joins before it gets roles; or compact by age; or give the "+
+		"history up, while nobody writes: miruvor compact %d --tenant %[1]s",
+		c.join.to.Name, c.user, int64(current)))
 }
 
 // checkJoin refuses a tenant that lacks a key of the user. If the user has keys, it also refuses
@@ -144,6 +193,8 @@ type comparison struct {
 	to kv.Store
 	// seen is the highest revision that the user can have seen.
 	seen kv.Revision
+	// skipTo is the revision to which the tenant has to skip, or 0.
+	skipTo kv.Revision
 	// had counts the user's keys, and has those of the tenant in the same ranges.
 	had, has int64
 	// missing, changed and leased are examples, or nil. A leased key has another lease in the

@@ -247,3 +247,16 @@ func TestRefusedJoinNamesTheUsersPrefix(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinWaitsForTheUpgradeOfAllNodes(t *testing.T) {
+	withUserToJoin(t, func(h *hostCluster, join func() error) {
+		h.mortal.rolling.Store(true)
+		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"ann"}}), kv.ErrNotReady)
+		h.expectTenants(0)
+		h.change(auth.AddUser("new", nil)) // it has no permissions, so it writes nothing
+		h.is(h.create(h.here, auth.NewTenant{Name: "t", Users: []string{"new"}}), nil)
+		h.is(join(), kv.ErrNotReady)
+		h.mortal.rolling.Store(false)
+		h.is(join(), nil)
+	})
+}

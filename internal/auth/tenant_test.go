@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -40,6 +41,15 @@ type mortalHost struct {
 	leaderless atomic.Bool
 	// replacing gets each record before it is written, unless it is nil.
 	replacing atomic.Pointer[func(data []byte)]
+	// rolling means that some node runs the previous release.
+	rolling atomic.Bool
+}
+
+func (m *mortalHost) Level() wire.Level {
+	if m.rolling.Load() {
+		return feature.Previous
+	}
+	return feature.Current
 }
 
 func (m *mortalHost) Fence(_ context.Context, shard kv.ShardID, _ wire.Fence) error {

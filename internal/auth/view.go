@@ -93,7 +93,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	var u User
 	var err error
 	switch {
-	case c == Credentials{Tenant: c.Tenant}:
+	case c == Credentials{Tenant: c.Tenant, Behalf: c.Behalf}:
 		err = ErrNoCredentials
 	case k.isSignedOut(&v.tables, c.Token):
 		err = ErrToken

@@ -15,6 +15,8 @@ const (
 	Service = "miruvor.Standby"
 	// StandbyKey is the gRPC metadata for auth.StandbyTenant. Other sources ignore it.
 	StandbyKey = "miruvor-standby"
+	// BehalfKey is the gRPC metadata for auth.Behalf. It is binary, since a name may be any text.
+	BehalfKey = "miruvor-behalf-bin"
 )
 
 // Host has the tenants of the local node. Its first methods are those of hosting.Node.

@@ -15,7 +15,7 @@
 // Its source is in its record instead of the nodes' settings, and its loops run only while it has
 // one. While its cluster follows or is fenced, it is tied: it takes its source, its fence and its
 // promotion from the cluster's record (tied.go). The cluster mirrors the source's catalog
-// (mirror.go), and acts on all tenants (together.go).
+// (mirror.go, joins.go), and acts on all tenants (together.go).
 //
 // The code blocks only in calls of Node, Source and Runtime, and never holds a mutex meanwhile.
 // So the simulator can run it as coroutines, from a seed.

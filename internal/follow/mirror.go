@@ -142,7 +142,7 @@ func (l link) mirrorCatalog(ctx context.Context, own *ownUsers) error {
 	// Rights are revoked even if a tenant fails. Its users have none until it is here.
 	notChanged := l.changeTenants(ctx, d, history)
 	notOpened := s.openTenants(ctx)
-	notStored := own.store(ctx, &users)
+	notStored := l.storeUsers(ctx, own, &users, c)
 	return cmp.Or(notChanged, notOpened, notStored)
 }
 
@@ -214,7 +214,8 @@ func (s *Store) openTenants(ctx context.Context) error {
 }
 
 // awaitClaims holds back the deletion of keys that have passed to a tenant, until that has its copy
-// here. Meanwhile the default tenant has the only one.
+// here. Meanwhile the default tenant has the only one. It does so too for the keys of a user that
+// has joined a tenant, until the user has joined here.
 func (s *session) awaitClaims(ctx context.Context, events []kv.Event) error {
 	c := s.catalog.Load()
 	if s.tenant != nil || c != nil && !c.mayHaveTenants() ||
@@ -229,7 +230,11 @@ func (s *session) awaitClaims(ctx context.Context, events []kv.Event) error {
 				return nil
 			}
 		}
-		if err != nil || !s.lacksClaim(ctx, c, events) {
+		if err != nil {
+			return err
+		}
+		lacksJoin, err := s.lacksJoin(ctx, c, events)
+		if err != nil || !lacksJoin && !s.lacksClaim(ctx, c, events) {
 			return err
 		}
 		s.cfg.Runtime.Sleep(ctx, min(stepPause+s.since(began)/pollShare, pollPause))

@@ -60,6 +60,9 @@ func route[T any](
 			if !errors.Is(err, kv.ErrFenced) && !isTransient(err) {
 				return result, err
 			}
+			if s.hasLeft(ctx) {
+				return result, kv.ErrRerouted
+			}
 		}
 		if err = s.hold(ctx, r, began, err); err != nil {
 			return result, err

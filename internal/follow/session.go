@@ -27,6 +27,8 @@ type session struct {
 	verified        verifiedKeys
 	polled          markedPoll
 	times           sourceTimes
+	// joined is the source's last catalog of which this cluster had all joins of users.
+	joined *Contents
 	// missedAfter is the position from which the session catches up, or 0 once it has.
 	missedAfter kv.Revision
 	// watch is nil once a response may have been dropped.

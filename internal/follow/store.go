@@ -49,6 +49,8 @@ type Store struct {
 	mirroredAt atomic.Pointer[time.Time]
 	marks      atomic.Pointer[marks]
 	standbys   standbys
+	// joinedAt is when this node last mirrored a user's join of a tenant, or nil.
+	joinedAt atomic.Pointer[time.Time]
 
 	streams   streams
 	forwarded forwarded

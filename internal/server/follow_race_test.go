@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -37,16 +38,26 @@ func (c *cluster) followsThrough(p *sourceProxy, source *cluster) *cluster {
 	return c
 }
 
-// serve passes on the first request of a call, and all responses. An Empty keeps unknown fields.
+// serve passes on the requests of a call, and all responses. An Empty keeps unknown fields.
 func (p *sourceProxy) serve(_ any, in grpc.ServerStream) error {
 	method, _ := grpc.MethodFromServerStream(in)
 	if path.Base(method) == "Watch" {
 		p.watches.Add(1)
 	}
 	var request, response emptypb.Empty
-	out, err := p.to.NewStream(in.Context(), &grpc.StreamDesc{ServerStreams: true}, method)
+	md, _ := metadata.FromIncomingContext(in.Context())
+	ctx := metadata.NewOutgoingContext(in.Context(), md)
+	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: path.Base(method) == "Watch"}
+	out, err := p.to.NewStream(ctx, desc, method)
 	if err == nil {
 		err = errors.Join(in.RecvMsg(&request), out.SendMsg(&request))
+	}
+	if err == nil && desc.ClientStreams {
+		go func() { // these requests ask for progress
+			for next := new(emptypb.Empty); in.RecvMsg(next) == nil && out.SendMsg(next) == nil; {
+				next = new(emptypb.Empty)
+			}
+		}()
 	}
 	for err == nil {
 		if err = out.RecvMsg(&response); err == nil {

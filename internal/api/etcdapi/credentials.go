@@ -52,6 +52,7 @@ func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) conte
 	if c.Tenant = tenant; tenant == "" &&
 		len(metadata.ValueFromIncomingContext(ctx, follow.StandbyKey)) > 0 {
 		c.Tenant = auth.StandbyTenant
+		c.Behalf = strings.Join(metadata.ValueFromIncomingContext(ctx, follow.BehalfKey), ",")
 	}
 	return admission.WithAccount(auth.NewContext(ctx, c), users.Account(ctx, c))
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -108,6 +109,9 @@ func (ch *channel) authorize(ctx context.Context) context.Context {
 		md.Set(kvjson.TenantHeader, tenant)
 	} else if ch.options.Standby {
 		md.Set(follow.StandbyKey, "true")
+		if user := auth.Behalf(ctx); user != "" {
+			md.Set(follow.BehalfKey, user)
+		}
 	}
 	return metadata.NewOutgoingContext(context.WithValue(ctx, channelKey{}, ch), md)
 }

@@ -37,6 +37,7 @@ type Feature string
 const (
 	SignOuts  Feature = "a token can be signed out"
 	Histories Feature = "a restore can raise the revisions, or name its parent,"
+	Joins     Feature = "a user that has permissions can join a tenant"
 )
 
 // Check returns kv.ErrNotReady unless a cluster of a level may use the feature.

@@ -17,10 +17,12 @@ func (r *resolver) authPolicy() auth.Policy {
 	r.within("bcrypt-cost", r.BcryptCost, auth.BcryptCostMin, auth.BcryptCostMax)
 	jwt, err := r.jwt()
 	r.add(err)
+	kept, _ := notation.Whole(r.CompactionRetention) // autoCompaction checks it
 	return auth.Policy{
 		TokenTTL: r.TokenTTL, BcryptCost: r.BcryptCost, JWT: jwt, PrefixTenants: r.PrefixTenants,
 		IgnoreCommonNames: !r.ClientCertSignIn, AuditChanges: r.AuditCalls == "changes",
-		ReadOnly: r.ReadOnly,
+		ReadOnly:        r.ReadOnly,
+		CompactsByCount: r.CompactionMode == "revision" && kept > 0,
 	}
 }
 
