@@ -246,5 +246,6 @@ func (n *Node) run() {
 	n.running.Go(n.repairLeases)
 	n.running.Go(n.finishTakeover)
 	n.running.Go(n.finishRejoin)
+	n.running.Go(n.forgetOldCopy)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 }

@@ -26,7 +26,13 @@ func (t *thread) stopForOldCopy() {
 		return
 	}
 	t.worker.Abandon()
-	switch err, _ := reason.(error); {
+	err, _ := reason.(error)
+	if errors.Is(err, replica.ErrOldCopy) {
+		if err := t.node.dir.MarkOldCopy(); err != nil {
+			t.node.log.Error("the data directory could not be marked as an old copy", "err", err)
+		}
+	}
+	switch {
 	case errors.Is(err, worker.ErrReverted):
 		_ = t.node.writer.Submit(raftlog.Job{}) // it fails only if the node stops
 		t.node.fail(fmt.Errorf("%w. Probably machines were reverted to snapshots of different "+
@@ -112,6 +118,14 @@ func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
 		}
 	}
 	return peers
+}
+
+// forgetOldCopy removes the mark that an earlier start has left, once the node has caught up.
+func (n *Node) forgetOldCopy() {
+	if n.dir.IsOldCopy() && poll(n.stopping, pollPause, n.hadReplicas.Load) &&
+		n.cause.Load() == nil {
+		_ = n.dir.UnmarkOldCopy() // a mark that stays only refuses an undo
+	}
 }
 
 // finishRejoin ends a rejoin once the node has stored enough to find its peers by itself.

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
@@ -41,7 +44,7 @@ func (c *testCluster) copiesOn(id kv.NodeID) map[kv.ShardID]repair.Copy {
 			var held repair.Copy
 			for _, r := range s.Replicas {
 				if r.Node == id {
-					held.Replica = r.ID
+					held.Replica, held.Acknowledged = r.ID, r.Match
 				}
 			}
 			copies[s.ID] = held
@@ -229,6 +232,60 @@ func TestPutBackRefuses(t *testing.T) {
 	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: {}, 1: {}}, "no node.json")
 	c.start(0)
 	c.awaitReady(0)
+}
+
+// Whatever shows that a directory lacks promises of its node keeps it from coming back.
+func TestOldCopyDoesNotComeBack(t *testing.T) { virtual.Test(t, testOldCopyDoesNotComeBack) }
+
+func testOldCopyDoesNotComeBack(t *testing.T) {
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	dir, old := c.configs[2].Dir, c.copyOf(2)
+	c.start(2)
+	c.awaitAll()
+	c.load(0, 20)
+	c.awaitApplied()
+	refused := func(aside string, copies map[kv.ShardID]repair.Copy, want string) {
+		t.Helper()
+		_, _, err := repair.PutBack(aside, copies)
+		if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+	}
+	rename := func(from, to string) {
+		t.Helper()
+		if err := os.Rename(from, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+	newer := c.setAside(2)
+	rename(old, dir+".aside-2")
+	refused(dir+".aside-2", nil, "is an old copy of "+newer)
+	rename(newer, old)
+	refused(dir+".aside-2", c.copiesOn(3), "lacks entries that the node has acknowledged")
+
+	rename(dir+".aside-2", dir)
+	c.start(2)
+	c.awaitFailure(2, replica.ErrOldCopy, "miruvor rebuild")
+	rename(dir, newer)
+	refused(newer, nil, "as the node has found")
+
+	if err := os.WriteFile(filepath.Join(old, datadir.DivergedFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	rename(old, dir+".aside-2")
+	refused(dir+".aside-2", nil, "has another history")
+
+	// Under new leaders the old copy catches up, and then it is none any more.
+	rename(newer, dir)
+	for i := range 2 {
+		c.stop(i)
+	}
+	for i := range 3 {
+		c.start(i)
+	}
+	c.awaitAll()
+	c.awaitThat("the mark to go", func() bool { return !c.nodes[2].dir.IsOldCopy() })
 }
 
 func TestDirectoryWithoutReplicasComesBack(t *testing.T) {

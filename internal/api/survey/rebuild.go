@@ -74,7 +74,7 @@ func (r *Rebuild) Copies() (map[kv.ShardID]repair.Copy, error) {
 		c := repair.Copy{Needed: r.verdict.WhyNeeded(&q, id)}
 		for _, rep := range r.reports.Led(q.ID).Replicas {
 			if rep.Node == id {
-				c.Replica = rep.ID
+				c.Replica, c.Acknowledged = rep.ID, rep.Match
 			}
 		}
 		copies[q.ID] = c

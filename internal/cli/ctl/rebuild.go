@@ -21,9 +21,9 @@ needs a leader and a quorum of up-to-date replicas without this node. If so, DIR
 renamed to DIR.aside, and a new DIR has the others' addresses. Then start the node with
 the same settings. It gets its data from them, and is ready when all of it is there.
 
-Delete DIR.aside once the node is ready, and never move it back by hand: that can lose
-data. If it was renamed by mistake, --undo DIR.aside takes it back, unless the others
-have replaced all that it has. It must be the directory itself, not a copy.`
+Delete DIR.aside once the node is ready. If it was renamed by mistake, --undo DIR.aside
+takes it back, unless the others have replaced all that it has, or it is found to be an
+old copy or to have another history.`
 
 type rebuildCommand struct {
 	*Remote

@@ -132,3 +132,21 @@ func RefuseDiverged(files vfs.FS, dir string) error {
 	}
 	return nil
 }
+
+// oldCopyFile exists from the time at which a node finds that its directory is an old copy, until
+// it has caught up. It is in the engine's folder so that it moves with the data.
+const oldCopyFile = EngineDir + "/OLD-COPY"
+
+// MarkOldCopy records that the directory lacks writes which the node has acknowledged.
+func (d *Dir) MarkOldCopy() error {
+	if d.volatile {
+		return nil
+	}
+	return errors.Join(d.replaceFile(oldCopyFile, nil), d.Sync(d.Join(EngineDir)))
+}
+
+// IsOldCopy reports whether MarkOldCopy was called, and UnmarkOldCopy was not called since.
+func (d *Dir) IsOldCopy() bool { return d.exists(oldCopyFile) }
+
+// UnmarkOldCopy is for a node that has caught up.
+func (d *Dir) UnmarkOldCopy() error { return d.FS.Remove(d.Join(oldCopyFile)) }

@@ -22,6 +22,8 @@ import (
 type Copy struct {
 	// Replica is the replica's ID at the shard's leader, 0 if the leader knows none.
 	Replica kv.ReplicaID
+	// Acknowledged is the last index that the replica has acknowledged to that leader.
+	Acknowledged uint64
 	// Needed says why the others need the replica, "" if they don't.
 	Needed string
 }
@@ -36,8 +38,7 @@ var asideForm = regexp.MustCompile(`^(.*[^/])(/?)\.aside(-[0-9]+)?$`)
 // The directory that the node was started with instead, if any, is set aside in turn,
 // and returned as instead, unless the others need its data.
 //
-// aside must be the directory itself, unchanged. An older copy of it lacks the votes
-// and acknowledgements that the node has given since.
+// PutBack refuses a directory that is known to lack votes or acknowledgements of its replicas.
 func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err error) {
 	aside = filepath.Clean(aside)
 	form := asideForm.FindStringSubmatch(aside)
@@ -48,6 +49,9 @@ func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err
 	files := vfs.Default
 	d, within := &datadir.Dir{Path: form[1], FS: files}, form[2] != ""
 	if err := refuseIfNeeded(d, copies); err != nil {
+		return d.Path, "", err
+	}
+	if err := refuseOutdated(aside, d.Path, copies); err != nil {
 		return d.Path, "", err
 	}
 	if err := reinstate(files, aside, copies, incarnationsOf(d.Path)); err != nil {
