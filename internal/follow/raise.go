@@ -5,16 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"sync"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// isRaising reports whether the cluster is restored, and has yet to raise its revisions. It serves
-// no client then, in any tenant. It does not block.
+// isRaising reports whether the cluster is restored or recovered, and has yet to raise its
+// revisions. It serves no client then, in any tenant. It does not block.
 func (s *Store) isRaising() bool {
 	return cmp.Or(s.cfg.Cluster, s).shardMap().Raising() != nil
 }
@@ -32,13 +33,15 @@ func (s *Store) raiseRevisions(ctx context.Context) error {
 	if raise == nil || raise.To == nil {
 		return nil
 	}
-	tenants := slices.Sorted(maps.Keys(raise.To))
-	err := s.each(len(tenants), func(i int) error {
-		t, err := s.cfg.Host.Follower(ctx, tenants[i])
-		if err != nil {
-			return err
+	err := s.eachRaised(ctx, raise, func(tenant kv.ShardID, t *Store) (err error) {
+		switch to := raise.To[tenant]; {
+		case to == 0:
+		case raise.Recovered:
+			_, err = t.Node.BumpRevision(ctx, to)
+		default:
+			err = kv.SkipTo(ctx, t.Node, to)
 		}
-		return kv.SkipTo(ctx, t.Node, raise.To[tenants[i]])
+		return err
 	})
 	if err != nil {
 		return err
@@ -48,6 +51,45 @@ func (s *Store) raiseRevisions(ctx context.Context) error {
 	return s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		return m.FinishRaise(), nil
 	})
+}
+
+// eachRaised calls do, perhaps in parallel, for each tenant whose revisions a raise concerns. After
+// a recovery, that leaves out the shards of unfinished jobs, and all that assign no revisions.
+func (s *Store) eachRaised(
+	ctx context.Context, raise *placement.Raise, do func(kv.ShardID, *Store) error,
+) error {
+	tenants := []kv.ShardID{kv.DefaultTenant}
+	for _, shard := range s.tenantsWith(func(t *placement.Tenant) bool {
+		return !t.Lost && (!raise.Recovered || isNoJob(t))
+	}) {
+		tenants = append(tenants, shard.ID)
+	}
+	return s.each(len(tenants), func(i int) error {
+		t, err := s.cfg.Host.Follower(ctx, tenants[i])
+		if err != nil {
+			return err
+		}
+		if raise.Recovered {
+			if r, err := t.read(ctx); err != nil || r.Mode != wire.ModePrimary {
+				return err
+			}
+		}
+		return do(tenants[i], t)
+	})
+}
+
+// firstRevision returns the revision to which a raise takes a store that is at head.
+func firstRevision(raise *placement.Raise, head kv.Revision, now time.Time) kv.Revision {
+	floor := kv.RevisionOfTime(now)
+	switch {
+	case !raise.Recovered:
+		return min(kv.RevisionAfter(head, raise.Taken, now), kv.BumpMax)
+	case floor > kv.BumpMax/2: // a wrong clock must not hold up a recovery, whose plan has skipped
+		return 0
+	case raise.Planned == 0:
+		return floor
+	}
+	return min(floor+max(head-raise.Planned, 0), kv.BumpMax) // it keeps a lead over the time
 }
 
 var errNoTime = errors.New("most nodes' clocks must agree, and show today's date. Set them, or " +
@@ -68,30 +110,21 @@ func (s *Store) chooseRevisions(ctx context.Context) error {
 	if raise == nil || raise.To != nil {
 		return nil
 	}
-	if s.revisionOfTime() == 0 {
+	if !raise.Recovered && s.revisionOfTime() == 0 {
 		return errNoTime
 	}
 	now, _ := s.cfg.Time()
-	tenants := []kv.ShardID{kv.DefaultTenant}
-	for _, shard := range s.tenantsWith(func(t *placement.Tenant) bool { return !t.Lost }) {
-		tenants = append(tenants, shard.ID)
-	}
-	first := make([]kv.Revision, len(tenants))
-	err := s.each(len(tenants), func(i int) error {
-		t, err := s.cfg.Host.Follower(ctx, tenants[i])
-		if err != nil {
-			return err
-		}
+	var mu sync.Mutex
+	to := map[kv.ShardID]kv.Revision{}
+	err := s.eachRaised(ctx, raise, func(tenant kv.ShardID, t *Store) error {
 		head, err := t.Node.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
-		first[i] = min(kv.RevisionAfter(head.Revision, raise.Taken, now), kv.BumpMax)
+		mu.Lock()
+		defer mu.Unlock()
+		to[tenant] = firstRevision(raise, head.Revision, now)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("read the revisions: %w", err)
-	}
-	to := map[kv.ShardID]kv.Revision{}
-	for i, tenant := range tenants {
-		to[tenant] = first[i]
 	}
 	return s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		return m.ChooseRaise(to), nil

@@ -22,8 +22,8 @@ const (
 // errCopying is not held: the caller's rights were checked before the source's users arrived.
 func (s *Store) errCopying() error {
 	if s.isRaising() {
-		return kv.Because(kv.ErrNotReady, "the restored cluster is raising its revisions; see "+
-			"miruvor status")
+		return kv.Because(kv.ErrNotReady, "the cluster is raising its revisions after a restore "+
+			"or a recovery; see miruvor status")
 	}
 	if own, _ := s.Facts(); own.Problems[taskBegin] != "" {
 		return kv.Because(kv.ErrNotReady, "%v", errUnanswered)

@@ -235,7 +235,7 @@ func (s *Store) CompleteStatus(st *kv.Status) {
 	own, _ := s.Facts()
 	switch f := st.Follow; {
 	case s.isRaising():
-		st.Waiting = "its revisions to be raised after the restore"
+		st.Waiting = "its revisions to be raised after the restore or recovery"
 		if problem := own.Problems[taskReplay]; problem != "" {
 			st.Waiting += ": " + problem
 		}

@@ -11,11 +11,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// RunRaise gives a cluster with tenants the map that a restore writes, and strikes its nodes while
-// they raise the revisions. It checks that:
+// RunRaise gives a cluster with tenants the map that a restore or a plan writes, and strikes its
+// nodes while they raise the revisions. It checks that:
 //
 //  1. No node that has this map serves a tenant below the revision of the time.
-//  2. Each tenant keeps its keys, and is compacted.
+//  2. Each tenant keeps its keys, and is compacted only after a restore.
 //  3. No second leader compacts what clients have written after the raise.
 func RunRaise(seed uint64) Result { return simulate(seed, (*world).raise) }
 
@@ -28,7 +28,8 @@ func (w *world) raise() {
 	for _, name := range tenants {
 		s.eventually("a key of the backup", func(p *process) error { return r.put(p, name) })
 	}
-	s.markRestored()
+	recovered := w.oneIn(2)
+	s.askForRaise(recovered)
 	w.spawn(nil, w.strikeNowAndThen)
 	first := map[string]kv.Revision{}
 	for _, name := range tenants {
@@ -41,35 +42,37 @@ func (w *world) raise() {
 	}
 	w.sleep(w.upTo(5 * time.Second))
 	for _, name := range tenants {
-		s.requireHistoryFrom(name, first[name])
+		s.requireHistoryFrom(name, first[name], recovered)
 	}
 }
 
 // asToday moves a simulated time, which begins in 1970, to where it gives revisions.
 func asToday(t time.Time) time.Time { return t.AddDate(60, 0, 0) }
 
-// markRestored returns once all nodes have a map that asks for a raise, as restored ones do.
-func (s *side) markRestored() {
+// askForRaise returns once all nodes have had a map that asks for a raise, as at a first start.
+func (s *side) askForRaise(recovered bool) {
+	raise := &placement.Raise{Recovered: recovered}
 	s.w.withoutFaults(func() {
 		s.w.eventually("the map of a restore", func() error {
 			return s.onHost(func(h *host) error {
 				return h.ChangeMap(s.w.ctx, func(m *placement.Map) (placement.Map, error) {
 					next := *m
-					if next.System.Restored == nil {
+					if next.System.Gap.Until == 0 { // the gap outlasts the raise
 						next.System.Epoch++
-						next.System.Restored = &placement.Restored{Raise: &placement.Raise{}}
+						next.System.Gap.Until = 1
+						next.System.Restored = &placement.Restored{Raise: raise}
 					}
 					return next, nil
 				})
 			})
 		})
 		for _, p := range s.processes {
-			s.w.await(forever, func() bool { return p.tenants.ShardMap().System.Restored != nil })
+			s.w.await(forever, func() bool { return p.tenants.ShardMap().System.Gap.Until != 0 })
 		}
 	})
 }
 
-func (s *side) requireHistoryFrom(tenant string, first kv.Revision) {
+func (s *side) requireHistoryFrom(tenant string, first kv.Revision, recovered bool) {
 	s.eventually("the history of "+tenant, func(p *process) error {
 		store, err := p.tenantNamed(tenant)
 		if err != nil {
@@ -77,7 +80,8 @@ func (s *side) requireHistoryFrom(tenant string, first kv.Revision) {
 		}
 		_, below := store.Range(s.w.ctx, kv.RangeRequest{Revision: first - 1})
 		if _, err = store.Range(s.w.ctx, kv.RangeRequest{Revision: first}); err == nil {
-			err = errorUnless(errors.Is(below, kv.ErrCompacted), "below %v: %v", first, below)
+			err = errorUnless(recovered && below == nil ||
+				!recovered && errors.Is(below, kv.ErrCompacted), "below %v: %v", first, below)
 		}
 		return err
 	})

@@ -19,7 +19,8 @@ const recoverText = `Recover from the permanent loss of a quorum, with the data 
 This is the last resort: writes that only the lost nodes had are gone, and nobody can tell which.
 Stop all survivors, write a report on each, make one plan from all reports, apply it on each, and
 start them. Then add new nodes, and restart clients that hold locks. Never start a lost node
-with its old directory. If a command is interrupted, run it again.
+with its old directory. If a command is interrupted, run it again. Each recovery keeps the data
+that it has found in DIR/.before-recovery.
 
 Given only a directory, recover uses that node alone. Without --accept-data-loss it shows what the
 node has. With it, the node becomes a new cluster of its own, and the file DIVERGED is deleted.
@@ -28,10 +29,32 @@ With a directory and --lost, the node stays in its cluster, and recovers only it
 lost their quorum. You must then compare the survivors yourself, and never recover a shard on
 two of them. Prefer a plan, which also works amid a split or a merge.`
 
-const acceptUsage = "do it, although acknowledged writes may be lost"
+// consent has the flags of all commands that change a directory in a recovery.
+type consent struct{ accept, noCopy bool }
+
+func (c *consent) addFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&c.accept, "accept-data-loss", false,
+		"do it, although acknowledged writes may be lost")
+	cmd.Flags().BoolVar(&c.noCopy, "no-copy", false,
+		"keep no copy of the data, for a disk without room")
+}
+
+func (c *consent) options() []repair.Option {
+	if c.noCopy {
+		return []repair.Option{repair.NoCopy}
+	}
+	return nil
+}
+
+// printKept names the copies that this recovery and earlier ones have kept in a directory.
+func printKept(out io.Writer, dir string) {
+	for _, path := range datadir.KeptCopies(dir) {
+		fmt.Fprintf(out, "the data from before a recovery is kept in %s\n", path)
+	}
+}
 
 type recoverCommand struct {
-	accept bool
+	consent
 	lost   []string
 	shards []uint
 	// diverged is true if the directory had the mark of a datadir.Divergence at first.
@@ -56,7 +79,7 @@ func newRecover() *cobra.Command {
 		},
 		RunE: r.run,
 	}
-	cmd.Flags().BoolVar(&r.accept, "accept-data-loss", false, acceptUsage)
+	r.addFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.lost, "lost", nil,
 		"names or ids of the lost nodes: recover only the shards\n"+
 			"that have no majority without them")
@@ -95,10 +118,11 @@ func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 		return errors.New("nothing was changed: to go on with this node alone, add " +
 			"--accept-data-loss")
 	}
-	found, err := repair.Recover(dir)
+	found, err := repair.Recover(dir, r.options()...)
 	if err != nil {
 		return err
 	}
+	printKept(out, dir)
 	r.printDivergence(out, dir)
 	_, err = fmt.Fprintf(out, "%s is a cluster of its own now, %v\nstart it as before, and "+
 		"others with new data directories and --join\n", found.Name, found.Cluster)

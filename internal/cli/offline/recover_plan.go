@@ -72,11 +72,11 @@ error. Each member of the cluster must have a report, or be named with --lost.`,
 }
 
 func newRecoverApply() *cobra.Command {
-	var accept bool
+	var given consent
 	cmd := &cobra.Command{
 		Use:   "apply DIR PLAN",
 		Short: "Apply the plan to a stopped survivor",
-		Long: `Apply the plan to a stopped survivor. Do so on all of them before you start any.
+		Long: `Apply the plan to a stopped survivor. The old data stays in DIR/.before-recovery.
 
 It refuses if the node's data has changed since its report. If it is interrupted, run it again.
 Without --accept-data-loss it only shows the plan. PLAN may be - for standard input.`,
@@ -87,19 +87,20 @@ Without --accept-data-loss it only shows the plan. PLAN may be - for standard in
 			if err != nil {
 				return err
 			}
-			if !accept {
+			if !given.accept {
 				return errors.Join(printPlan(cmd.OutOrStdout(), plan),
 					errors.New("nothing was changed: to apply the plan, add --accept-data-loss"))
 			}
-			if err := repair.ApplyPlan(args[0], plan); err != nil {
+			if err := repair.ApplyPlan(args[0], plan, given.options()...); err != nil {
 				return err
 			}
+			printKept(cmd.OutOrStdout(), args[0])
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "plan %s is applied here\nonce it is on all "+
 				"survivors (%s), start them as before\n", plan.ID(), survivors(plan))
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&accept, "accept-data-loss", false, acceptUsage)
+	given.addFlags(cmd)
 	return cmd
 }
 

@@ -19,11 +19,13 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	for _, id := range r.shards {
 		loss.Shards = append(loss.Shards, kv.ShardID(id))
 	}
-	find := repair.FindOrphans
+	var found repair.Survey
+	var err error
 	if r.accept {
-		find = repair.RecoverShards
+		found, err = repair.RecoverShards(dir, loss, r.options()...)
+	} else {
+		found, err = repair.FindOrphans(dir, loss)
 	}
-	found, err := find(dir, loss)
 	if err != nil {
 		return err
 	}
@@ -108,6 +110,7 @@ func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []repair.Or
 		}
 	}
 	fmt.Fprintln(out)
+	printKept(out, dir)
 	if len(elsewhere) > 0 {
 		fmt.Fprintln(out, term.Wrapped("Not recovered here: "+nameAllShards(elsewhere)+". Each "+
 			"needs --shard on one node.", term.LineMax, ""))

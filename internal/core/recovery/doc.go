@@ -9,6 +9,7 @@
 // and copied again once the cluster runs.
 //
 // Each tenant is recovered by itself. All skip revisions, since survivors may be older copies.
+// A plan can be applied to several copies, so the running cluster skips again (placement.Raise).
 //
 // Without a plan, a node revives its own replicas. Other survivors may have a newer map than its
 // system shard, so that is suspended until the node has asked them (Suspend, Resume).

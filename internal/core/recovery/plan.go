@@ -96,7 +96,11 @@ func NewPlan(reports []*Report, lost []string, floor kv.Revision) (*Plan, error)
 	if err := cmp.Or(checkReports(reports, m), checkLost(reports, m, lost)); err != nil {
 		return nil, err
 	}
-	return plan(reports, m, floor)
+	p, err := plan(reports, m, floor)
+	if err == nil {
+		p.Map.AskForRaise(floor)
+	}
+	return p, err
 }
 
 // NewPlanAlone returns the plan in which one node survives, even if it has left its cluster.

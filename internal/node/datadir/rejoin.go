@@ -68,7 +68,7 @@ func (d *Dir) moveDiverged(folder string) error {
 	if !d.exists(DivergedFile) || d.exists(d.FS.PathJoin(folder, DivergedFile)) {
 		return nil
 	}
-	names := []string{LogDir, EngineDir, FoundersFile, AuthFile, DescriptionFile}
+	names := slices.Clone(dataParts)
 	isMissing := func(name string) bool { return !d.exists(name) }
 	if err := d.move(slices.DeleteFunc(names, isMissing), d.Path, d.Join(folder)); err != nil {
 		return err

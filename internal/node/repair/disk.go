@@ -58,7 +58,7 @@ func (d Disk) ReadReport() (r *recovery.Report, err error) {
 func (d Disk) ApplyPlan(plan *recovery.Plan) error {
 	dir := d.directory()
 	return dir.WithLog(func(log *raftlog.Log) error {
-		_, err := applyPlan(dir, d.Engine, log, plan)
+		_, err := applyPlan(dir, stores{engine: d.Engine, log: log}, plan)
 		return err
 	})
 }
@@ -68,7 +68,8 @@ func (d Disk) Recover(cluster kv.ClusterID) error {
 	dir := d.directory()
 	dir.Desc.Recovering = cluster
 	return dir.WithLog(func(log *raftlog.Log) error {
-		_, err := recoverAlone(dir, d.Engine, log, func(string) error { return nil })
+		s := stores{engine: d.Engine, log: log}
+		_, err := recoverAlone(dir, s, func(string) error { return nil })
 		return err
 	})
 }
@@ -77,7 +78,7 @@ func (d Disk) Recover(cluster kv.ClusterID) error {
 func (d Disk) RecoverShards(loss Loss) (found Survey, err error) {
 	dir := d.directory()
 	err = dir.WithLog(func(log *raftlog.Log) error {
-		found, err = revive(dir, d.Engine, log, loss)
+		found, err = revive(dir, stores{engine: d.Engine, log: log}, loss)
 		return err
 	})
 	return found, err

@@ -11,7 +11,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 // ReadReport describes the directory of a stopped node for recovery.NewPlan. It changes nothing.
@@ -25,10 +24,10 @@ func ReadReport(dir string) (r *recovery.Report, err error) {
 
 // ApplyPlan applies a plan to the directory of a stopped node. If it is killed, call it again: the
 // node may not start until then. It does nothing if the plan has been applied.
-func ApplyPlan(dir string, plan *recovery.Plan) error {
+func ApplyPlan(dir string, plan *recovery.Plan, opts ...Option) error {
 	return datadir.WithLock(vfs.Default, dir, func(d *datadir.Dir) error {
-		id, err := withStores(d, func(e engine.Engine, log *raftlog.Log) (kv.NodeID, error) {
-			return applyPlan(d, e, log, plan)
+		id, err := withCopy(d, opts, func(s stores) (kv.NodeID, error) {
+			return applyPlan(d, s, plan)
 		})
 		if err != nil {
 			return err
@@ -38,22 +37,23 @@ func ApplyPlan(dir string, plan *recovery.Plan) error {
 }
 
 // applyPlan returns the ID of the directory's node.
-func applyPlan(
-	d *datadir.Dir, e engine.Engine, log *raftlog.Log, plan *recovery.Plan,
-) (kv.NodeID, error) {
-	r, err := survivorReport(d, e, LogsOf(log))
+func applyPlan(d *datadir.Dir, s stores, plan *recovery.Plan) (kv.NodeID, error) {
+	r, err := survivorReport(d, s.engine, LogsOf(s.log))
 	if err != nil {
 		return 0, err
 	}
 	self := r.Identity.Node
-	if done, err := plan.Check(e, r); done || err != nil {
+	if done, err := plan.Check(s.engine, r); done || err != nil {
+		return self, err
+	}
+	if err := s.keepCopy(); err != nil {
 		return self, err
 	}
 	if err := errors.Join(d.LeaveToOperator(), d.RaiseFormat(formatFor(&plan.Map))); err != nil {
 		return self, err
 	}
 	unmark := func(engine.Batch) error { return d.UnmarkDiverged() }
-	return self, plan.Apply(e, log, &r.Identity, unmark)
+	return self, plan.Apply(s.engine, s.log, &r.Identity, unmark)
 }
 
 // survivorReport returns the report of a node that is to stay in its cluster.

@@ -70,15 +70,17 @@ func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 //
 // It removes the mark of a Divergence only if it recovers all replicas of the node: any other may
 // be the one that contradicts its leader.
-func RecoverShards(dir string, loss Loss) (Survey, error) {
-	return RecoverShardsFS(vfs.Default, dir, loss)
+func RecoverShards(dir string, loss Loss, opts ...Option) (Survey, error) {
+	return RecoverShardsFS(vfs.Default, dir, loss, opts...)
 }
 
 // RecoverShardsFS is RecoverShards on any file system.
-func RecoverShardsFS(files vfs.FS, dir string, loss Loss) (survey Survey, err error) {
+func RecoverShardsFS(
+	files vfs.FS, dir string, loss Loss, opts ...Option,
+) (survey Survey, err error) {
 	err = datadir.WithLock(files, dir, func(d *datadir.Dir) error {
-		survey, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Survey, error) {
-			return revive(d, e, log, loss)
+		survey, err = withCopy(d, opts, func(s stores) (Survey, error) {
+			return revive(d, s, loss)
 		})
 		return recorded(err, d, "recovered the shards that had lost their majority")
 	})
@@ -86,14 +88,18 @@ func RecoverShardsFS(files vfs.FS, dir string, loss Loss) (survey Survey, err er
 }
 
 // revive changes the contents of the engine and the log, and returns what it found.
-func revive(d *datadir.Dir, e engine.Engine, log *raftlog.Log, loss Loss) (Survey, error) {
-	found, err := findOrphans(&d.Desc, e, LogsOf(log), loss)
+func revive(d *datadir.Dir, s stores, loss Loss) (Survey, error) {
+	found, err := findOrphans(&d.Desc, s.engine, LogsOf(s.log), loss)
 	if err == nil {
-		err = RefuseRecovering(e, d.Path, found.Orphans...)
+		err = RefuseRecovering(s.engine, d.Path, found.Orphans...)
+	}
+	goesOn := func(o Orphan) bool { return o.Chosen && o.Obstacle == nil }
+	if err == nil && slices.ContainsFunc(found.Orphans, goesOn) {
+		err = s.keepCopy()
 	}
 	if err == nil {
 		found.floor = floorNow(d)
-		err = inOrder(d.LeaveToOperator, func() error { return found.revive(e, log) })
+		err = inOrder(d.LeaveToOperator, func() error { return found.revive(s.engine, s.log) })
 	}
 	if err == nil && found.areAllChosen() {
 		err = d.UnmarkDiverged()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
@@ -41,10 +42,15 @@ func (s *start) forceNewCluster(ctx context.Context) error {
 			"would be lost: see miruvor recover --help", s.dir.path, len(found.Missing))
 	}
 	s.cfg.Cluster.Recorded = false // the new cluster has yet to learn the node's address
-	if _, err := repair.Recover(s.dir.path); err != nil {
+	switch _, err := repair.Recover(s.dir.path); {
+	case errors.Is(err, datadir.ErrNoCopy):
+		return fmt.Errorf("force-new-cluster: %w. miruvor recover %s --accept-data-loss does "+
+			"what this flag does, so start without the flag after it", err, s.dir.path)
+	case err != nil:
 		return err
 	}
-	s.cfg.Logger.Warn("--force-new-cluster has made this node a cluster of its own")
+	s.cfg.Logger.Warn("--force-new-cluster has made this node a cluster of its own",
+		"kept_in", datadir.KeptCopies(s.dir.path))
 	return nil
 }
 

@@ -1,0 +1,84 @@
+package server_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
+)
+
+// plan stops a cluster of one node, and returns a plan for its recovery.
+func (c *cluster) plan() *recovery.Plan {
+	c.stop()
+	reports := []*recovery.Report{must(repair.ReadReport(c.config.Dir))}
+	return must(recovery.NewPlan(reports, nil, kv.RevisionOfTime(time.Now())))
+}
+
+// An operator applies a plan, puts the kept copy back, and applies the same plan again.
+func TestPlanAppliedTwiceNeverGoesBack(t *testing.T) {
+	virtual.Test(t, testPlanAppliedTwiceNeverGoesBack)
+}
+
+func testPlanAppliedTwiceNeverGoesBack(t *testing.T) {
+	a := newTenantHost(t, "a")
+	before := a.create("shop", kvjson.TenantChange{}).put("kept")
+	plan, seen := a.plan(), map[string]kv.Revision{}
+	for run := range 2 {
+		must(0, repair.ApplyPlan(a.config.Dir, plan))
+		a.start()
+		for _, user := range []string{"root", "shop"} {
+			client := a.as(user, "")
+			rev := client.put("new")
+			if rev <= seen[user] {
+				t.Fatalf("%s goes on at %v, after %v", user, rev, seen[user])
+			}
+			if run > 0 {
+				stream := must(client.Watch(t.Context()))
+				must(stream.Add(kv.WatchRequest{Range: kv.PrefixRange(nil), From: seen[user]}))
+				if resp := must(stream.Next(t.Context())); resp.Compacted == 0 {
+					t.Errorf("%s: a watch that has seen the first run gets %+v", user, resp)
+				}
+				stream.Close()
+			}
+			seen[user] = client.put("lost", "lost")
+		}
+		if got := a.as("shop", "").list(before); len(got.KVs) != 1 {
+			t.Errorf("the history has %v", got.KVs)
+		}
+		a.stop()
+		kept := datadir.KeptCopies(a.config.Dir)[0]
+		a.config.Dir = t.TempDir() + "/back"
+		must(0, os.Rename(kept, a.config.Dir))
+		virtual.Wait(time.Second)
+	}
+}
+
+// Neither a cluster that takes no writes nor a standby is held up by the raise.
+func TestPlanForClustersThatTakeNoWrites(t *testing.T) {
+	virtual.Test(t, testPlanForClustersThatTakeNoWrites)
+}
+
+func testPlanForClustersThatTakeNoWrites(t *testing.T) {
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	b.put("kept")
+	b.list(0)
+	must(0, repair.ApplyPlan(b.config.Dir, b.plan()))
+	b.start()
+	client := must(etcdclient.New(etcdclient.Options{
+		Dial: virtual.Dial, Endpoints: []string{"http://" + a.config.Client},
+	}))
+	defer client.Close()
+	must(client.RaiseAlarm(t.Context(), kv.Alarm{Node: 1, Kind: kv.AlarmNoSpace}))
+	must(0, repair.ApplyPlan(a.config.Dir, a.plan()))
+	if got := a.start().list(0); len(got.KVs) != 1 {
+		t.Errorf("it has %v", got.KVs)
+	}
+}
