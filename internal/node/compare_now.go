@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/timing"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -85,7 +85,7 @@ func (n *Node) compareAtStart() {
 	defer n.comparer.unchecked.Store(false)
 	caughtUp := poll(n.stopping, pollPause, func() bool {
 		st, err := n.Status(n.stopping)
-		return err == nil && st.Waiting == waitingForComparison
+		return err == nil && st.Waiting == verdict.WaitingForComparison
 	})
 	if caughtUp {
 		// A replica that differs is quarantined by the end, and the findings report it.
@@ -93,8 +93,6 @@ func (n *Node) compareAtStart() {
 		_, _ = run.do(n.stopping, func(int, int) {})
 	}
 }
-
-const waitingForComparison = "the comparison of its replicas with the others"
 
 func (r *compareRun) do(ctx context.Context, progress func(done, all int)) (kv.Comparison, error) {
 	r.shards, r.nodes = map[kv.ShardID]shardProgress{}, map[kv.NodeID]compareProgress{}
@@ -162,7 +160,7 @@ func (r *compareRun) result() (c kv.Comparison, shardsLeft, nodesLeft int) {
 	}
 	c = kv.Comparison{Shards: len(ids), Nodes: len(n.nodes()), Problems: []string{}}
 	for _, problem := range slices.Sorted(maps.Keys(byProblem)) {
-		c.Problems = append(c.Problems, problem+" "+lifecycle.ListShards(byProblem[problem]))
+		c.Problems = append(c.Problems, problem+" "+verdict.ListShards(byProblem[problem]))
 	}
 	for _, node := range n.nodes() {
 		switch p, name := r.nodes[node.ID], n.NodeName(node.ID); {

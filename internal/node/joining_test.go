@@ -160,13 +160,13 @@ func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
 	n, shards := c.nodes[0], c.status(0).Shards
 	shards[1].Joining = true
 	for _, here := range [][]kv.ShardStatus{shards, shards[:2]} {
-		if waiting, joining := n.notReady(here); waiting != "" || joining {
-			t.Errorf("a node that had all its shards waits for %q", waiting)
+		if r := n.readiness(here); r.Waiting != "" || r.Joining {
+			t.Errorf("a node that had all its shards waits for %q", r.Waiting)
 		}
 	}
 	c.stop(0) // or a status round may set hadReplicas again
 	n.hadReplicas.Store(false)
-	if _, joining := n.notReady(shards); !joining {
+	if !n.readiness(shards).Joining {
 		t.Error("a node that has just started does not wait for its shards")
 	}
 	only := map[kv.NodeID]bool{n.self.ID: true}

@@ -34,7 +34,7 @@ type Node struct {
 	newShards   newShards
 	tenants     tenants
 	tenantModes *tenantModes
-	// hadReplicas is lifecycle.Readiness.HadAll.
+	// hadReplicas is verdict.Self.HadAll.
 	hadReplicas atomic.Bool
 	// firstLeaderAt is when readiness first found a leader of the system shard.
 	firstLeaderAt atomic.Pointer[time.Time]

@@ -16,13 +16,20 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// readiness gathers the facts for lifecycle.Readiness, after the status of the replicas.
-func (n *Node) readiness(replicas []kv.ShardStatus) *lifecycle.Readiness {
-	return &lifecycle.Readiness{
-		Self: n.self.ID, Replicas: replicas, MapConfirmed: n.mapKeeper.confirmed.Load(),
-		Map: n.shards.Map(), HasLeader: n.Standing().Leader != 0, HadAll: n.hadReplicas.Load(),
+// knowledge gathers the facts for verdict.JudgeSelf, after the status of the replicas.
+func (n *Node) knowledge(replicas []kv.ShardStatus) *verdict.Self {
+	s := &verdict.Self{
+		ID: n.self.ID, Faults: n.Findings(), Replicas: replicas,
+		MapConfirmed: n.mapKeeper.confirmed.Load(), Map: n.shards.Map(),
+		HasLeader: n.Standing().Leader != 0, HadAll: n.hadReplicas.Load(),
 		IsNew: n.newShards.has, TenantsOverdue: n.areTenantsOverdue(),
+		WasEmptied: n.former.unchecked.Load(),
+		IsWidening: n.widening.Load(), IsUncompared: n.comparer.unchecked.Load(),
 	}
+	if lacking := n.former.lacking.Load(); lacking != nil {
+		s.Lacking = *lacking
+	}
+	return s
 }
 
 // tenantsGrace is how long a starting node waits for the leaders of tenants, once the system shard
@@ -37,16 +44,18 @@ func (n *Node) areTenantsOverdue() bool {
 	return time.Since(*n.firstLeaderAt.Load()) > tenantsGrace
 }
 
-// notReady returns what the node waits for, "" if it is ready. joining is true if it lacks data.
-func (n *Node) notReady(replicas []kv.ShardStatus) (waiting string, joining bool) {
+// readiness returns the node's verdict on itself.
+func (n *Node) readiness(replicas []kv.ShardStatus) verdict.Readiness {
 	if n.threads.get() == nil || n.hub.Load() == nil { // which starts last
-		return n.membership.waitingFor(), true
+		return verdict.JudgeSelf(&verdict.Self{
+			ID: n.self.ID, Faults: n.Findings(), Starting: n.membership.waitingFor(),
+		})
 	}
-	v := n.readiness(replicas).Check()
-	if v.HasAll {
+	r := verdict.JudgeSelf(n.knowledge(replicas))
+	if r.HasAll {
 		n.hadReplicas.Store(true)
 	}
-	return v.Waiting, v.Joining
+	return r
 }
 
 // waitingFor returns what a node without a replica waits for.
@@ -136,19 +145,6 @@ func (n *Node) noteEmptied() error {
 	n.former.unchecked.Store(true)
 	b := n.engine.NewBatch()
 	return errors.Join(b.Set(emptiedKey(), nil), b.Commit(), n.engine.Flush())
-}
-
-// waitingForFormerShards returns what awaitFormerShards waits for, "" for nothing.
-func (n *Node) waitingForFormerShards() string {
-	switch lacking := n.former.lacking.Load(); {
-	case !n.former.unchecked.Load():
-	case lacking != nil:
-		return "other nodes to complete the copies of " + lifecycle.ListShards(*lacking) +
-			", which its former data directory may have had"
-	case len(n.shardsOf(n.self.ID)) <= n.shards.Map().DataShardCount(): // some are elsewhere
-		return "the leaders of the shards on other nodes to answer"
-	}
-	return ""
 }
 
 // awaitFormerShards waits for the shards that were moving away when the node lost its directory.

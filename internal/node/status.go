@@ -58,22 +58,13 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		}
 	}
 	if n.threads.get() != nil && !n.Findings().Has(st.Node, health.WorkerStuck) &&
-		n.readiness(st.Shards).LacksReplicas() {
+		n.knowledge(st.Shards).LacksReplicas() {
 		joining[st.Node] = true
 	}
 	st.Nodes = n.nodeStatus(joining, voting)
-	st.Waiting, st.Joining = n.notReady(st.Shards)
-	if st.Waiting == "" {
-		st.Waiting = n.waitingForFormerShards()
-	}
-	if st.Waiting == "" && n.widening.Load() {
-		st.Waiting = "all members of the new cluster to get their replicas"
-	}
-	if st.Waiting == "" && n.comparer.unchecked.Load() {
-		st.Waiting, st.Joining = waitingForComparison, true
-	}
+	readiness := n.readiness(st.Shards)
+	st.Waiting, st.Joining, st.Ready = readiness.Waiting, readiness.Joining, readiness.Waiting == ""
 	addFindings(&st, n.Findings())
-	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
 			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
@@ -84,13 +75,10 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	return st, ctx.Err()
 }
 
-// addFindings adds the findings to a status, and what follows from them for its node.
+// addFindings adds the findings to a status, and what they say of its node's disk.
 func addFindings(st *kv.Status, found health.Findings) {
 	st.Findings = slices.Clone(found)
 	st.Storage.Slow = found.Has(st.Node, health.DiskSlow) || found.Has(st.Node, health.DiskHung)
-	if cause := found.WhyUnready(st.Node); cause != "" {
-		st.Waiting = "the end of a fault: " + cause
-	}
 }
 
 func (n *Node) certificates() (list []kv.Certificate) {

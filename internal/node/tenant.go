@@ -72,6 +72,7 @@ func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 	addFindings(&st, slices.DeleteFunc(slices.Clone(n.Findings()), func(f kv.Finding) bool {
 		return f.Shard != nil && *f.Shard != t.tenant
 	}))
+	st.Waiting = cmp.Or(verdict.WaitingForFault(st.Findings, st.Node), st.Waiting)
 	st.Ready = st.Waiting == ""
 	return st, ctx.Err()
 }

@@ -20,12 +20,10 @@ func grownWorld(t testing.TB, sizes ...int64) (*world, []kv.StatusAnswer) {
 // just after its start.
 func (w *world) measured(sizes []int64) []kv.StatusAnswer {
 	answers := w.reports()
-	for i := range answers[0].Status.Shards {
-		st := &answers[0].Status.Shards[i]
-		if s := w.m.Shard(st.ID); s.ID != kv.SystemShard {
-			st.Start, st.End = s.Range.Start, s.Range.End
-			st.Bytes, st.Middle = sizes[i-1], append(slices.Clone(st.Start), 1)
-		}
+	for i, s := range w.m.Shards {
+		st := answers[0].Status.Shard(s.ID)
+		st.Start, st.End = s.Range.Start, s.Range.End
+		st.Bytes, st.Middle = sizes[i], append(slices.Clone(st.Start), 1)
 	}
 	return answers
 }
@@ -64,6 +62,7 @@ func TestNoSplitYet(t *testing.T) {
 		"a copy is learning": func(_ *world, a answers) {
 			a[0].Status.Shards[2].Replicas[1].Learner = true
 		},
+		"a copy is incomplete": func(_ *world, a answers) { a[1].Status.Shards[1].Joining = true },
 		"a shard has no leader": func(_ *world, a answers) {
 			a[0].Status.Shards[2].Replicas = nil
 		},

@@ -68,11 +68,15 @@ func (w *world) join(zone string) kv.NodeID {
 }
 
 // reports returns the nodes' status: all replicas are where the map wants them. The
-// first node reports all shards.
+// first node reports all shards as their leaders would.
 func (w *world) reports() []kv.StatusAnswer {
-	var answers []kv.StatusAnswer
+	var shards []*Shard
+	w.m.all(func(s *Shard) { shards = append(shards, s) })
+	slices.SortFunc(shards, func(a, b *Shard) int { return cmp.Compare(a.ID, b.ID) })
+	answers := make([]kv.StatusAnswer, 0, len(w.m.Nodes))
 	for _, n := range w.m.Nodes {
 		a := kv.StatusAnswer{Node: n.ID, Status: kv.Status{Node: n.ID}}
+		a.Status.Shards = make([]kv.ShardStatus, 0, len(w.m.ShardsOn(n.ID)))
 		a.Status.Zone, a.Status.AvoidsLeading = w.zones[n.ID], slices.Contains(w.far, n.ID)
 		a.Status.Storage = kv.StorageStatus{FreeBytes: 10 << 40, ReserveBytes: 1 << 28}
 		if d := w.disks[n.ID]; d != nil {
@@ -86,7 +90,8 @@ func (w *world) reports() []kv.StatusAnswer {
 		}
 		answers = append(answers, a)
 	}
-	w.m.all(func(s *Shard) {
+	answers[0].Status.Shards = make([]kv.ShardStatus, 0, len(shards))
+	for _, s := range shards {
 		st := kv.ShardStatus{ID: s.ID, Term: 1, Bytes: w.bytes[s.ID], Traffic: w.traffic[s.ID]}
 		st.Leader = cmp.Or(w.chosen, s.Nodes[0])
 		for _, id := range s.Nodes {
@@ -94,11 +99,15 @@ func (w *world) reports() []kv.StatusAnswer {
 		}
 		answers[0].Status.Shards = append(answers[0].Status.Shards, st)
 		for _, id := range s.Nodes {
-			if own := &answers[id-1].Status; id != 1 && w.disks[id] != nil {
-				own.Shards = append(own.Shards, kv.ShardStatus{ID: s.ID, Bytes: st.Bytes})
+			replica := kv.ShardStatus{ID: s.ID}
+			if w.disks[id] != nil {
+				replica.Bytes = st.Bytes
+			}
+			if own := &answers[id-1].Status; id != 1 {
+				own.Shards = append(own.Shards, replica)
 			}
 		}
-	})
+	}
 	return answers
 }
 

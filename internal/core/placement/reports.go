@@ -20,6 +20,8 @@ type Reports struct {
 	hanging []kv.NodeID
 	// found has the findings of all that answered.
 	found health.Findings
+	// corrupt has the nodes with that alarm.
+	corrupt []kv.NodeID
 	// declared has the nodes that a recovery has taken as lost. Only nodes on which shards were
 	// recovered tell that.
 	declared map[kv.NodeID]bool
@@ -58,6 +60,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		}
 		st := &answers[i].Status
 		r.answered[answers[i].Node], r.reached[answers[i].Node] = st, true
+		r.noteCorrupt(st.Alarms)
 		for _, other := range st.Nodes {
 			if other.Connected {
 				r.reached[other.ID] = true
@@ -127,35 +130,6 @@ func (r *Reports) AskForSpread() bool {
 func (r *Reports) avoidsLeading(node kv.NodeID) bool {
 	st := r.answered[node]
 	return st != nil && st.AvoidsLeading
-}
-
-// takesLeaders reports whether a node is fit, and does not avoid leading.
-func (r *Reports) takesLeaders(node kv.NodeID) bool {
-	return r.isFit(node) && !r.avoidsLeading(node)
-}
-
-// isFit reports whether a node has answered, and may be given more work.
-func (r *Reports) isFit(node kv.NodeID) bool {
-	st := r.answered[node]
-	return st != nil && !st.Storage.Slow && r.found.MayLead(node)
-}
-
-// Works reports whether a node runs, and no finding speaks against its replica of a shard.
-func (r *Reports) Works(node kv.NodeID, shard kv.ShardID) bool {
-	return r.reached[node] && r.found.CountsForQuorum(node, shard)
-}
-
-// isSettled reports whether a shard has its replicas on the nodes of the map, and all
-// of them vote and answer. A shard that is being split is not settled.
-func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s) }
-
-// isSettledBut is isSettled, except that some nodes need not answer.
-func (r *Reports) isSettledBut(s *Shard, nodes ...kv.NodeID) bool {
-	isSilent := func(rep kv.ReplicaStatus) bool {
-		// A new leader takes a while to find a replica silent.
-		return (rep.Silent || !r.Works(rep.Node, s.ID)) && !slices.Contains(nodes, rep.Node)
-	}
-	return r.isPlaced(s) && !slices.ContainsFunc(r.leaders[s.ID].Replicas, isSilent)
 }
 
 // isPlaced is isSettled, except that no node need answer.

@@ -150,7 +150,7 @@ func (v *Verdict) findFragileShards() {
 		canWrite := func(r Replica) bool {
 			return !r.Learner && !r.Silent && !v.Faults.Stalls(r.Node)
 		}
-		isFaultless := func(r Replica) bool { return canWrite(r) && v.works(r.Node, q.ID) }
+		isFaultless := func(r Replica) bool { return canWrite(r) && v.reports.Works(r.Node, q.ID) }
 		switch replicas := v.Shards[at].Replicas; {
 		case !IsMajority(count(replicas, canWrite), len(q.Voters)):
 			stalled = append(stalled, q.ID)

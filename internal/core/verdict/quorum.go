@@ -46,7 +46,9 @@ func (v *Verdict) judgeQuorum(shard *placement.Shard, merging bool) Quorum {
 			continue
 		}
 		q.Voters = append(q.Voters, rep.Node)
-		if !rep.Silent && v.works(rep.Node, shard.ID) && v.hasData(&rep, led, merging) {
+		own := v.reports.ReplicaOn(rep.Node, shard.ID)
+		lacksMerged := merging && own != nil && !bytes.Equal(own.End, led.End)
+		if v.reports.IsSound(&rep, shard.ID) && !lacksMerged {
 			q.Sound = append(q.Sound, rep.Node)
 		}
 	}
@@ -67,24 +69,6 @@ func (v *Verdict) judgeQuorum(shard *placement.Shard, merging bool) Quorum {
 
 // changingVoters is a doubt because, after a crash, an election would need the former voters.
 const changingVoters = "is changing its voters"
-
-// works reports whether a node runs, and neither a fault nor an alarm for damaged data speaks
-// against its replica of a shard.
-func (v *Verdict) works(node kv.NodeID, shard kv.ShardID) bool {
-	return v.reports.Works(node, shard) &&
-		!slices.Contains(v.Alarms, kv.Alarm{Node: node, Kind: kv.AlarmCorrupt})
-}
-
-// hasData reports whether a node confirms the replica that its leader lists. If the node could not
-// be asked, the word of the leader counts.
-func (v *Verdict) hasData(rep *kv.ReplicaStatus, led *kv.ShardStatus, merging bool) bool {
-	if v.reports.StatusOf(rep.Node) == nil {
-		return true
-	}
-	own := v.reports.ReplicaOn(rep.Node, led.ID)
-	return own != nil && !own.Joining && (own.Replica == 0 || own.Replica == rep.ID) &&
-		(!merging || bytes.Equal(own.End, led.End))
-}
 
 // isDeposed reports whether one of a leader's replicas knows of a later term.
 func (v *Verdict) isDeposed(led *kv.ShardStatus) bool {

@@ -29,7 +29,7 @@ func (v *Verdict) needsRunning(q *Quorum, node kv.NodeID) bool {
 		voters = q.Nodes
 		sound = slices.DeleteFunc(slices.Clone(voters), func(id kv.NodeID) bool {
 			st := v.reports.StatusOf(id)
-			return st == nil || st.Joining || !v.works(id, q.ID)
+			return st == nil || st.Joining || !v.reports.Works(id, q.ID)
 		})
 	}
 	isNode := func(id kv.NodeID) bool { return id == node }

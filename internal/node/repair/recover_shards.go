@@ -283,7 +283,7 @@ func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool
 			orphan.Others = append(orphan.Others, kv.NodeName(id, o.names[id]))
 		}
 	}
-	return orphan, voters <= d.Voters()/2
+	return orphan, !verdict.IsMajority(voters, d.Voters())
 }
 
 // hasMissedMoveToLost reports whether the map has a shard on nodes without a majority, and a
