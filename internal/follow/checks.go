@@ -40,7 +40,7 @@ func (c *checker) check(ctx context.Context, r *record) {
 			}
 			return c.checkFenceable(ctx, r)
 		})
-		if !isTransient(err) {
+		if !kv.IsUnanswered(err) {
 			c.checkedAt, c.found = c.cfg.Runtime.Now(), err
 		}
 		c.report(taskCheck, cmp.Or(c.found, err))

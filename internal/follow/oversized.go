@@ -61,7 +61,7 @@ func (s *session) checkOversized(ctx context.Context, head Head) error {
 	found, err := s.link.Range(ctx,
 		kv.RangeRequest{Range: kv.PointRange(o.version.Key), Revision: floor, KeysOnly: true})
 	switch {
-	case isTransient(err):
+	case kv.IsTemporary(err):
 		return err
 	case len(found.KVs) == 0 || found.KVs[0].ModRevision != o.version.Revision:
 		s.oversized = nil // also if the source refuses so long a key by now

@@ -281,14 +281,9 @@ const persistTries = 4
 func (s *Store) persist(ctx context.Context, req wire.Follow) (wire.Followed, error) {
 	for try := 1; ; try++ {
 		resp, err := s.Follow(ctx, req)
-		if !isTransient(err) && !errors.Is(err, kv.ErrUncertain) || try == persistTries ||
+		if !kv.IsUnanswered(err) && !errors.Is(err, kv.ErrUncertain) || try == persistTries ||
 			!s.cfg.Runtime.Sleep(ctx, retryPause) {
 			return resp, err
 		}
 	}
-}
-
-// isTransient reports whether a request had no effect, and may succeed soon.
-func isTransient(err error) bool {
-	return errors.Is(err, kv.ErrTimeout) || errors.Is(err, kv.ErrNoLeader)
 }

@@ -57,7 +57,7 @@ func route[T any](
 		began = cmp.Or(began, s.cfg.Runtime.Now())
 		if r.Mode == wire.ModeFollowing {
 			result, err = forward(ctx, s, r, remote)
-			if !errors.Is(err, kv.ErrFenced) && !isTransient(err) {
+			if !errors.Is(err, kv.ErrFenced) && !kv.IsUnanswered(err) {
 				return result, err
 			}
 			if s.hasLeft(ctx) {

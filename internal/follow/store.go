@@ -164,7 +164,7 @@ func (l link) txnWithinRate(ctx context.Context, req kv.TxnRequest) (kv.TxnRespo
 	resp, err := l.Txn(ctx, req)
 	if err == nil {
 		account.ChargeBytes(meter.OfTxn(&req, &resp, nil).ResponseBytes)
-	} else if errors.Is(err, kv.ErrFenced) || isTransient(err) {
+	} else if errors.Is(err, kv.ErrFenced) || kv.IsUnanswered(err) {
 		account.ChargeBytes(-bytes)
 	}
 	return resp, err

@@ -210,7 +210,7 @@ func (l link) changeUsers(ctx context.Context, own *ownUsers, after *auth.Tables
 	}
 	if err := l.ChangeUsers(ctx, &own.Tables, after); err != nil {
 		if why := l.store.situation(l.record).problem(taskUsers); why == errSourceOpen.Error() &&
-			!isTransient(err) && !errors.Is(err, kv.ErrUncertain) {
+			!kv.IsUnanswered(err) && !errors.Is(err, kv.ErrUncertain) {
 			err = kv.Invalid("the source answers %q, and has other users: %s", err.Error(), why)
 		}
 		return 0, err

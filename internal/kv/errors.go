@@ -84,6 +84,12 @@ func IsTemporary(err error) bool {
 	return slices.ContainsFunc(temporary[:], func(e error) bool { return errors.Is(err, e) })
 }
 
+// IsUnanswered reports whether a request has reached no leader. Of the temporary errors, only these
+// had no effect and say nothing of the store, so a node may hold the request for its client.
+func IsUnanswered(err error) bool {
+	return errors.Is(err, ErrNoLeader) || errors.Is(err, ErrTimeout)
+}
+
 // Because returns an error that wraps sentinel but has only the formatted message.
 func Because(sentinel error, format string, args ...any) error {
 	return &reason{fmt.Sprintf(format, args...), sentinel}

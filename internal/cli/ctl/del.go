@@ -197,7 +197,7 @@ func (d *delCommand) answer(cmd *cobra.Command, done *bulk.DeletedParts) error {
 			AtLeast  bool        `json:"at_least,omitempty"`
 		}{done.Revision, done.Deleted, done.Parts, done.Unsure}
 		if done.Parts == 1 {
-			answer.Parts = 0 // earlier versions had no parts
+			answer.Parts = 0 // only a delete in parts has the field
 		}
 		return term.PrintJSON(cmd.OutOrStdout(), answer)
 	}
