@@ -2,7 +2,7 @@
 //
 // It owns the messages and their encoding, which is written by hand: most of a
 // cluster's traffic is MsgApp, for which generated code takes several times as long
-// (docs/decisions/0002). The scheme is in encoding.go, all field numbers in
+// (docs/decisions/0002). The scheme is in encoding.go, and described in
 // docs/internals/wire-format.md. Decoders accept any bytes: they return ErrMalformed, never
 // panic, and never allocate more than a small multiple of their input. Packages replica
 // and worker decide which messages to send, and package transport sends them.
