@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -141,10 +142,14 @@ func (c *slowCopies) Statuses(context.Context) ([]kv.StatusAnswer, error) {
 		c.placed = c.shards.Map()
 	}
 	answers := []kv.StatusAnswer{{Node: 1}, {Node: 2}, {Node: 3}}
-	for id, s := range c.placed.ByID() {
+	shards := c.placed.ByID()
+	for _, id := range slices.Sorted(maps.Keys(shards)) {
 		st := kv.ShardStatus{ID: id}
-		for _, node := range s.Nodes {
+		for _, node := range shards[id].Nodes {
 			st.Replicas = append(st.Replicas, kv.ReplicaStatus{Node: node})
+			if own := &answers[node-1].Status; node != 1 {
+				own.Shards = append(own.Shards, kv.ShardStatus{ID: id})
+			}
 		}
 		answers[0].Status.Shards = append(answers[0].Status.Shards, st)
 	}
