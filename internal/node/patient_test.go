@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/health"
-	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -68,19 +66,6 @@ func (p *patient) plan(name string) int {
 	i := p.planJoin(name)
 	p.equip(i)
 	return i
-}
-
-// awaitVerdict asks all nodes as the command status does, until their verdict passes a test.
-func (p *patient) awaitVerdict(what string, passes func(*verdict.Verdict) bool) {
-	p.t.Helper()
-	p.await(what, func() error {
-		answers, err := p.nodes[0].Statuses(p.t.Context())
-		if v := verdict.Judge(nil, placement.NewReports(answers)); err != nil || !passes(v) {
-			sleep(p.t.Context(), pollPause)
-			return fmt.Errorf("%v; it survives %d, and finds %v", err, v.Survives, v.Findings)
-		}
-		return nil
-	})
 }
 
 // inject returns a strike that gives the disks of some nodes a fault.

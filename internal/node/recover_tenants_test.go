@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
@@ -244,6 +245,7 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	if st, err := n.Status(t.Context()); len(st.Tenants.Lost) != 1 {
 		t.Errorf("the status has %+v, %v", st.Tenants, err)
 	}
+	c.awaitFinding(verdict.TenantLost)
 	c.await("a revision above the lost ones, for its restore", func() error {
 		if states := n.TenantStates(lost); len(states) != 1 || states[0].Compacted < 1<<40 {
 			return fmt.Errorf("%+v", states)
@@ -254,7 +256,7 @@ func TestRecoverWithoutAllTenants(t *testing.T) {
 	if err := n.ChangeMap(t.Context(), tenancy.Discard(lost)); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitThat("the end of the loss", func() bool { return len(c.status(0).Tenants.Lost) == 0 })
+	c.awaitEndOf(verdict.TenantLost)
 	c.checkStopped()
 }
 

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -118,10 +120,11 @@ var drills = []drill{
 }
 
 // elsewhere names the test of each remedy that needs more than a drill has: a network with faults,
-// virtual time, tenants, backups or another cluster. Its folder is relative to this one.
+// virtual time, tenants, backups or another cluster. Its folder is relative to this one. The test
+// sees the finding, follows the remedy, and sees the finding end.
 var elsewhere = map[kv.FindingKind]string{
 	health.NodeSilent:     inSimulator,
-	health.NodeCutOff:     inSimulator,
+	health.NodeCutOff:     scenarios + "TestRemediesEndFindings",
 	health.NodeRestarting: inSimulator,
 	health.NodeStarved:    inSimulator,
 	health.DiskSlow:       inSimulator,
@@ -131,7 +134,7 @@ var elsewhere = map[kv.FindingKind]string{
 	health.LinkSlow:       inSimulator,
 	health.ClockWrong:     inSimulator,
 	health.ReplicaLags:    scenarios + "TestLaggingReplicaDoesNotCount",
-	health.ReplicaDiffers: ". TestCompareRebuildsOrRaisesAlarm",
+	health.ReplicaDiffers: scenarios + "TestQuarantineOutlastsRestart",
 	health.ClocksDiffer:   ". TestNoTimesWhileClocksDiffer",
 	health.HistoriesMixed: scenarios + "TestMapOfAnotherHistoryIsNamed",
 	health.BackupStuck:    backups + "TestJobPassesOn",
@@ -141,9 +144,9 @@ var elsewhere = map[kv.FindingKind]string{
 	health.ComparisonOverdue: scenarios + "TestReplicaThatTakesNoPartIsOverdue",
 	health.LinkSaturated: "../core/health " +
 		"TestLinkIsSaturatedIfAllItsPacketsWait",
-	verdict.MergeOpen:          scenarios + "TestMergeWaitsForNode",
+	verdict.MergeOpen:          ". TestOpenMergeEndsWithEitherRemedy",
 	verdict.NodeLost:           ". TestRecoverShards",
-	verdict.NodeRelays:         "../net/transport TestDetour",
+	verdict.NodeRelays:         ". TestRelayingEndsWithTheCut",
 	verdict.NoRoomForCopy:      ". TestNodeWithoutRoomStopsNoPuts",
 	verdict.BackupLate:         backups + "TestAFolderThatIsNotMounted",
 	verdict.BackupInFuture:     backups + "TestStatusTellsOfTheFuture",
@@ -151,20 +154,21 @@ var elsewhere = map[kv.FindingKind]string{
 	verdict.TenantLost:         ". TestRecoverWithoutAllTenants",
 	verdict.TenantJobFailed:    servers + "TestClaimWaitsForAnImport",
 	verdict.Fenced:             servers + "TestSwitchAndBack",
-	verdict.FollowInterrupted:  servers + "TestStandbyReadsItsAuthorityAgain",
-	verdict.NotPromotable:      servers + "TestStandbyReadsItsUserAgain",
+	verdict.FollowInterrupted:  servers + "TestStandbyReadsItsUserAgain",
+	verdict.NotPromotable:      servers + "TestStrayStopsPromotion",
 	verdict.SourceStray:        servers + "TestStrayStopsPromotion",
 	verdict.SourceInUse:        servers + "TestBumpedOldSourceIsFencedOnRequest",
 	verdict.SourceUnknown:      servers + "TestVerdictTurnsBad",
-	verdict.CertificateDue:     "../net/certs TestRotation",
-	verdict.CertificateExpired: "../net/certs TestRotation",
+	verdict.CertificateDue:     servers + "TestNewCertificateEndsItsFindings",
+	verdict.CertificateExpired: servers + "TestNewCertificateEndsItsFindings",
 }
 
 const (
-	backups     = "../backup/archive "
-	servers     = "../server "
-	scenarios   = "../testing/scenarios "
-	inSimulator = scenarios + "TestRemediesEndFindings"
+	backups   = "../backup/archive "
+	servers   = "../server "
+	scenarios = "../testing/scenarios "
+	// inSimulator is the table of faults that TestRemediesEndFindings runs there.
+	inSimulator = scenarios + "grayFaults"
 )
 
 // A new kind of finding needs a test of its remedy, and a row in the reference.
@@ -177,7 +181,7 @@ func TestEachFindingHasATestedRemedy(t *testing.T) {
 		isDrilled := slices.ContainsFunc(drills, func(d drill) bool {
 			return slices.Contains(d.kinds, kind)
 		})
-		if !isDrilled && !hasTest(elsewhere[kind]) {
+		if !isDrilled && !mentions(elsewhere[kind], kind) {
 			t.Errorf("no test follows the remedy of %s: %q", kind, elsewhere[kind])
 		}
 		if !strings.Contains(string(reference), "`"+string(kind)+"`") {
@@ -186,13 +190,22 @@ func TestEachFindingHasATestedRemedy(t *testing.T) {
 	}
 }
 
-// hasTest reports whether a test exists, which is named by its folder and its function.
-func hasTest(place string) bool {
+// mentions reports whether a test has the Go name of a kind, such as verdict.NodeLost. place is the
+// folder and the name of the test. Case is ignored, so the body of a test in virtual time counts.
+func mentions(place string, kind kv.FindingKind) bool {
 	folder, name, _ := strings.Cut(place, " ")
+	declaration := regexp.MustCompile(`(?ims)^(func|var) ` + name + `\b.*?^}`)
+	qualifier := `(health|verdict)\.`
+	if filepath.Base(folder) == "health" { // which names its own kinds without one
+		qualifier = `\b`
+	}
+	letters := strings.ReplaceAll(string(kind), "_", "")
+	goName := regexp.MustCompile(`(?i)` + qualifier + letters + `\b`)
 	files, _ := filepath.Glob(filepath.Join(folder, "*_test.go"))
 	return slices.ContainsFunc(files, func(file string) bool {
 		source, _ := os.ReadFile(file)
-		return strings.Contains(string(source), "\nfunc "+name+"(t *testing.T)")
+		return bytes.Contains(source, []byte(name)) &&
+			slices.ContainsFunc(declaration.FindAll(source, -1), goName.Match)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -117,6 +118,7 @@ func testRecoverShards(t *testing.T) {
 	}
 	c.awaitKeys(3, before)
 	c.awaitDeclaredLost(2, "n1", "n2")
+	c.awaitFinding(verdict.NodeLost)
 	if rev := c.put(3, "last", ""); rev <= last {
 		t.Errorf("revision %d follows %d", rev, last)
 	}
@@ -139,6 +141,7 @@ func testRecoverShards(t *testing.T) {
 	c.awaitAll()
 	c.awaitCopies(3)
 	c.awaitDeclaredLost(2)
+	c.awaitEndOf(verdict.NodeLost)
 	c.load(1, 50)
 	c.checkStopped()
 }
@@ -173,6 +176,7 @@ func testRecoverOneOfTwoCopies(t *testing.T) {
 		return err
 	})
 	c.awaitKeys(4, before)
+	c.awaitFinding(verdict.NodeLost)
 	for id := range kv.NodeID(3) {
 		if err := c.nodes[3].RemoveNode(t.Context(), id+1); err != nil {
 			t.Fatal(err)
@@ -185,6 +189,7 @@ func testRecoverOneOfTwoCopies(t *testing.T) {
 		return nil
 	})
 	c.awaitCopies(2)
+	c.awaitEndOf(verdict.NodeLost)
 	c.load(4, 20)
 	c.checkStopped()
 }

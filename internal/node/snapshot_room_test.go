@@ -10,8 +10,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestSnapshotEndsBeforeTheReserve(t *testing.T) {
@@ -56,8 +58,30 @@ func TestSnapshotEndsBeforeTheReserve(t *testing.T) {
 }
 
 // A node whose disk is too small gets no copy and says so, and puts go on, also through it.
+// Either remedy ends the finding.
 func TestNodeWithoutRoomStopsNoPuts(t *testing.T) {
 	t.Parallel()
+	for _, remedy := range []string{"enlarged", "drained"} {
+		virtual.Run(t, remedy, func(t *testing.T) {
+			c, small, disk := joinWithoutRoom(t)
+			c.awaitFinding(verdict.NoRoomForCopy)
+			c.put(0, "a", "v")
+			c.put(small, "b", "v")
+			if remedy == "enlarged" {
+				disk.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 8 << 30, TotalBytes: 10 << 30})
+				c.awaitCopies(2)
+			} else if _, err := c.nodes[0].DrainNode(t.Context(), 2, true); err != nil {
+				t.Fatal(err)
+			}
+			c.awaitEndOf(verdict.NoRoomForCopy)
+			c.put(small, "c", "v")
+		})
+	}
+}
+
+// joinWithoutRoom returns a cluster of two nodes, and the index and the disk of the one that has no
+// room for its copies.
+func joinWithoutRoom(t *testing.T) (*testCluster, int, *vfs.MemFS) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
 	small, disk := c.planJoin("small"), vfs.NewMem()
@@ -71,9 +95,5 @@ func TestNodeWithoutRoomStopsNoPuts(t *testing.T) {
 		return nil
 	})
 	c.nodes[small].space.measure(c.nodes[small].dir, c.nodes[small].engine, 0)
-	c.put(0, "a", "v")
-	c.put(small, "b", "v")
-	disk.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 8 << 30, TotalBytes: 10 << 30})
-	c.awaitCopies(2)
-	c.put(small, "c", "v")
+	return c, small, disk
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/tenancy"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/kvtest"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -129,7 +130,8 @@ func TestTenantsSurviveRestartsAndRemovals(t *testing.T) {
 func TestTenantQuota(t *testing.T) {
 	t.Parallel()
 	const quota, batch = 200_000, 100
-	ctx, n := t.Context(), newTenantCluster(t, 1, DurabilityMemory).nodes[0]
+	c := newTenantCluster(t, 1, DurabilityMemory)
+	ctx, n := t.Context(), c.nodes[0]
 	full, other := tenantOn(t, n, addTenant(t, n, quota)), tenantOn(t, n, addTenant(t, n, quota))
 	var err error
 	for i := 0; err == nil && i < quota; { // so many keys that they are deleted in parts
@@ -150,6 +152,7 @@ func TestTenantQuota(t *testing.T) {
 	}
 	putInto(t, other, "k", "v")
 	putInto(t, n, "k", "v")
+	c.awaitFinding(verdict.TenantFull)
 
 	deleted, err := kv.Delete(ctx, full, kv.DeleteRequest{})
 	_, compactErr := full.Compact(ctx, deleted.Revision)
@@ -157,6 +160,7 @@ func TestTenantQuota(t *testing.T) {
 	if err := errors.Join(err, compactErr, clearErr, full.Defragment(ctx)); err != nil {
 		t.Fatal(err)
 	}
+	c.awaitEndOf(verdict.TenantFull)
 	wantContents(t, full, putInto(t, full, "k", "again").String()+" k=again")
 	wantContents(t, other, "r2 k=v")
 	wantContents(t, n, "r2 k=v")

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
@@ -144,6 +146,32 @@ func (c *cluster) await(what string, done func(*kv.FollowStatus) bool) {
 func (c *cluster) awaitState(state kv.FollowState) {
 	c.t.Helper()
 	c.await(string(state), func(st *kv.FollowStatus) bool { return st.State == state })
+}
+
+// awaitFinding waits until the verdict on the cluster has a finding of a kind.
+func (c *cluster) awaitFinding(kind kv.FindingKind) {
+	c.t.Helper()
+	c.awaitVerdict(string(kind), func(v *verdict.Verdict) bool { return v.Has(kind) })
+}
+
+// awaitAllWell waits until the verdict on the cluster has no findings.
+func (c *cluster) awaitAllWell() {
+	c.t.Helper()
+	c.awaitVerdict("no findings", func(v *verdict.Verdict) bool { return len(v.Findings) == 0 })
+}
+
+func (c *cluster) awaitVerdict(what string, passes func(*verdict.Verdict) bool) {
+	c.t.Helper()
+	for end := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
+		answers := []kv.StatusAnswer{{Status: must(c.server.Status(c.t.Context()))}}
+		v := verdict.Judge(nil, placement.NewReports(answers))
+		if passes(v) {
+			return
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("waited in vain for %s: %+v", what, v.Findings)
+		}
+	}
 }
 
 func (c *cluster) watch(from kv.Revision) kv.WatchStream {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -193,14 +194,17 @@ func testVerdictTurnsBad(t *testing.T) {
 	if !strings.Contains(b.metrics(), "\nmiruvor_follow_promotable 0\n") {
 		t.Error("the metric does not tell")
 	}
+	b.awaitFinding(verdict.FollowInterrupted)
 	loss := b.promote(follow.Request{Force: true}).Loss
 	b.stop()
 	if again := b.start().promote(follow.Request{}); loss.CurrentAt.IsZero() ||
 		!again.Loss.CurrentAt.Equal(loss.CurrentAt) || again.SourceFence != kv.SourceUnknown {
 		t.Errorf("first %+v, then %+v with %+v", loss, again, again.Loss)
 	}
+	b.awaitFinding(verdict.SourceUnknown)
 	b.promote(follow.Request{SourceGone: true})
 	b.awaitSource(kv.SourceGone)
+	b.awaitAllWell()
 }
 
 func (c *cluster) metrics() string {
@@ -217,6 +221,8 @@ func testStrayStopsPromotion(t *testing.T) {
 	b.stop()
 	b.config.Follow = append(b.config.Follow, b.config.Client)
 	b.start().awaitObstacle("the follower itself")
+	b.awaitFinding(verdict.SourceStray)
+	b.awaitFinding(verdict.NotPromotable)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it waits for a repair
 	defer cancel()
 	if _, err := b.Promote(ctx, follow.Request{}); err == nil {
@@ -226,6 +232,7 @@ func testStrayStopsPromotion(t *testing.T) {
 	b.stop()
 	b.config.Follow = b.config.Follow[:1]
 	b.start().awaitObstacle("")
+	b.awaitAllWell()
 }
 
 func TestBumpedOldSourceIsFencedOnRequest(t *testing.T) {
@@ -240,8 +247,14 @@ func testBumpedOldSourceIsFencedOnRequest(t *testing.T) {
 	must(a.start().BumpRevision(t.Context(), follow.ForcedBump+10))
 	b.start().awaitSource(kv.SourceWritable)
 	a.put("not fenced")
+	b.awaitFinding(verdict.SourceInUse)
+	a.stop() // which is one remedy, and leaves only a notice
+	b.awaitFinding(verdict.SourceUnknown)
+	a.start()
+	b.awaitFinding(verdict.SourceInUse)
 	b.promote(follow.Request{Fence: true})
 	a.awaitState(kv.Fenced)
+	b.awaitAllWell()
 }
 
 func TestOldSourceDeniesAccess(t *testing.T) { virtual.Test(t, testOldSourceDeniesAccess) }
@@ -261,4 +274,9 @@ func testOldSourceDeniesAccess(t *testing.T) {
 		}
 	}
 	b.awaitSource(kv.SourceDenied)
+	b.awaitFinding(verdict.SourceInUse)
+	b.stop()
+	b.config.FollowUser = "root:" + hostPassword
+	b.start().awaitSource(kv.SourceFenced)
+	b.awaitAllWell()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -156,6 +157,24 @@ func testFollowingTenantHasItsQuota(t *testing.T) {
 	h.awaitTenant("shop", kv.Following, "")
 	shop.promote(follow.Request{})
 	shop.put("more")
+}
+
+func TestRaisedQuotaEndsItsFinding(t *testing.T) {
+	virtual.Test(t, testRaisedQuotaEndsItsFinding)
+}
+
+func testRaisedQuotaEndsItsFinding(t *testing.T) {
+	ctx, h := t.Context(), newTenantHost(t, "h")
+	shop := h.create("shop", kvjson.TenantChange{QuotaBytes: new(int64(50_000))})
+	large := kv.PutRequest{Key: []byte("large"), Value: make([]byte, 30_000)}
+	for err := error(nil); err == nil; {
+		_, err = kv.Put(ctx, shop, large)
+	}
+	h.awaitFinding(verdict.TenantFull)
+	must(h.root.SetTenant(ctx, "shop", kvjson.TenantChange{QuotaBytes: new(int64(500_000))}))
+	must(shop.ClearAlarms(ctx, kv.Alarm{}))
+	h.awaitAllWell()
+	must(kv.Put(ctx, shop, large))
 }
 
 func TestRefusedSources(t *testing.T) { virtual.Test(t, testRefusedSources) }

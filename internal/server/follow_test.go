@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -117,8 +118,10 @@ func testSwitchAndBack(t *testing.T) {
 	must(a.tryPut("x", ended))
 	b.promote(follow.Request{})
 	must(b.LeaseRevoke(t.Context(), ended))
+	a.awaitFinding(verdict.Fenced)
 	a.stop()
 	a.follows(b).start().awaitState(kv.Following)
+	a.awaitAllWell()
 	a.promote(follow.Request{})
 	if _, err := a.tryPut("y", ended); !errors.Is(err, kv.ErrLeaseNotFound) {
 		t.Errorf("a put with a lease that the other cluster has revoked: %v", err)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
@@ -184,21 +185,15 @@ func testClaimWaitsForAnImport(t *testing.T) {
 	l := newLandlord(t)
 	l.put(kv.ImportMarks, "/a/1")
 	l.addPrefix("a")
-	await := func(holds func(kv.TenantsStatus) bool) kv.TenantsStatus {
-		for {
-			if st := must(l.Status(t.Context())).Tenants; holds(st) {
-				return st
-			}
-			<-time.After(10 * time.Millisecond)
-		}
-	}
-	st := await(func(st kv.TenantsStatus) bool { return st.Count+len(st.Failures) > 0 })
+	l.awaitFinding(verdict.TenantJobFailed)
+	st := must(l.Status(t.Context())).Tenants
 	if !strings.Contains(fmt.Sprint(st.Failures), `tenant of "/a/": an import`) {
 		t.Fatalf("the status: %+v", st)
 	}
+	// An import that ends, or is abandoned, deletes its mark.
 	mark := kv.DeleteRequest{Range: kv.PointRange([]byte(kv.ImportMarks))}
 	must(l.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: &mark}}}))
-	await(func(st kv.TenantsStatus) bool { return len(st.Failures) == 0 })
+	l.awaitAllWell()
 	must(l.Tenant(t.Context(), "a"))
 }
 

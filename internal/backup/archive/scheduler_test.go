@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 )
@@ -103,6 +105,11 @@ func (c *cluster) Statuses(context.Context) ([]kv.StatusAnswer, error) {
 		answers = append(answers, *other)
 	}
 	return answers, nil
+}
+
+// judge returns the verdict on the statuses of the nodes.
+func (c *cluster) judge() *verdict.Verdict {
+	return verdict.Judge(nil, placement.NewReports(must(c.Statuses(context.Background()))))
 }
 
 // schedule runs a scheduler until the function that it returns is called.
@@ -234,7 +241,8 @@ func TestStatusTellsOfTheFuture(t *testing.T) {
 			time.Sleep(time.Minute)
 			st := c.scheduler.Status()
 			if st.Time == nil || st.Time.After(time.Now()) || (st.FutureTime != nil) != told ||
-				told && !st.FutureTime.Equal(ahead) {
+				told && !st.FutureTime.Equal(ahead) ||
+				c.judge().Has(verdict.BackupInFuture) != told {
 				t.Errorf("%s: %+v", when, st)
 			}
 		}
@@ -285,8 +293,8 @@ func TestTheLastBackupIsKept(t *testing.T) {
 			t.Errorf("%d backups, %v", len(files), err)
 		}
 		to.isFull.Store(false)
-		time.Sleep(61 * time.Minute)
-		if st := c.scheduler.Status(); st.Late || st.Problem != "" {
+		time.Sleep(time.Minute)
+		if st := c.scheduler.Status(); st.Problem != "" || c.judge().Has(verdict.BackupLate) {
 			t.Errorf("%+v", st)
 		}
 		// The outage looks like a jump of the clock, so the older ones go one by one.
@@ -327,11 +335,15 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 		if _, err := os.Stat(dir); err == nil {
 			t.Error("it was created")
 		}
+		if v := c.judge(); !v.Has(verdict.BackupLate) {
+			t.Errorf("the findings are %v", v.Findings)
+		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Hour)
-		if st := c.scheduler.Status(); st.Problem != "" || st.Time == nil || st.Late {
+		time.Sleep(time.Minute)
+		st := c.scheduler.Status()
+		if st.Problem != "" || st.Time == nil || c.judge().Has(verdict.BackupLate) {
 			t.Errorf("once it is mounted: %+v", st)
 		}
 		stop()

@@ -140,16 +140,27 @@ func (w *saturable) mustHave(shards int, obstacle health.Obstacle) {
 	}
 }
 
+// finds reports whether the nodes make a finding of a kind from what the planner has told them.
+func (w *saturable) finds(kind kv.FindingKind) bool {
+	reports := []health.Report{{Node: 1, Facts: &health.Facts{Saturated: w.stuck}}}
+	found := health.Find(&health.Cluster{Self: 1, Reports: reports})
+	return slices.ContainsFunc(found, func(f kv.Finding) bool { return f.Kind == kind })
+}
+
 // Three nodes keep their shard. With six more it is spread, and stays so under another planner.
 func TestSaturatedShardSpreads(t *testing.T) {
 	w := newSaturable(t, 3, 700)
 	w.run(10 * time.Minute)
 	w.mustHave(1, health.NoRoom)
+	before := w.finds(health.ShardSaturated)
 	for range 6 {
 		w.join("")
 	}
 	w.run(3 * time.Minute)
 	w.mustHave(9, "")
+	if after := w.finds(health.ShardSaturated); !before || after {
+		t.Errorf("the finding with three nodes: %v, with nine: %v", before, after)
+	}
 	if _, leaders := w.shares(); slices.Max(leaders) != 1 {
 		t.Errorf("the nodes lead %v", leaders)
 	}
@@ -225,6 +236,13 @@ func TestNoSplitThatWouldNotHelp(t *testing.T) {
 				t.Errorf("%d changes", changes)
 			}
 			w.mustHave(1, c.obstacle)
+			if c.obstacle != health.SplitsOff {
+				return
+			}
+			w.planner.SplitLoad = BySaturation // the default, as the remedy says
+			if w.run(10 * time.Minute); w.finds(health.ShardSaturated) {
+				t.Errorf("with the default, %+v stays", w.stuck)
+			}
 		})
 	}
 }

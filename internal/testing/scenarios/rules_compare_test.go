@@ -101,6 +101,9 @@ func TestQuarantineOutlastsRestart(t *testing.T) {
 		}
 		odd.RefuseAside(false)
 		st.awaitRebuild(odd)
+		if st.Wait(5 * time.Second); st.judge().Has(health.ReplicaDiffers) {
+			st.Failf("the finding outlasts the rebuild")
+		}
 	})
 }
 
@@ -215,21 +218,46 @@ func TestComparingWakesNoShard(t *testing.T) {
 	})
 }
 
+// compareNow does what the command compare does, and returns the nodes that took no part.
+func (st *cluster) compareNow() (missed []kv.NodeID) {
+	began := st.Now()
+	st.Until("the comparison", time.Minute, func() bool {
+		st.Wait(time.Second)
+		shardsLeft := 2
+		missed = nil
+		for _, h := range st.nodes {
+			since := h.Now() - wire.Instant(st.Now()-began)
+			for _, round := range h.Worker().Comparisons().Demand(h.Now(), since) {
+				if round.Over && round.Began >= since {
+					shardsLeft, missed = shardsLeft-1, append(missed, round.Missed...)
+				}
+			}
+		}
+		return shardsLeft == 0
+	})
+	return slices.Compact(missed)
+}
+
 func TestReplicaThatTakesNoPartIsOverdue(t *testing.T) {
-	prove(t, comparingEvery(15*time.Second), func(st *cluster) {
+	set := comparingEvery(15 * time.Second)
+	set.health = true
+	prove(t, set, func(st *cluster) {
 		deaf := st.others(st.leader(0), st.leader(1))[0]
 		st.Drop = func(m *sim.Message) bool {
 			return m.To == deaf.ID && m.Request != nil && m.Request.Compare != nil
 		}
 		st.Wait(11 * time.Minute)
-		for _, h := range st.nodes {
-			if overdue := h.comparisons().Overdue; (len(overdue) > 0) != (h == deaf) {
-				st.Failf("overdue on %v: %v", h.ID, overdue)
-			}
+		found := st.judge().Faults
+		if len(found) != 1 || !found.Has(deaf.ID, health.ComparisonOverdue) {
+			st.Failf("the findings are %v", found)
+		}
+		if missed := st.compareNow(); !slices.Equal(missed, []kv.NodeID{deaf.ID}) {
+			st.Failf("the command names %v, want %v", missed, deaf.ID)
 		}
 		st.Heal()
 		st.Until("its comparison", time.Minute, func() bool {
-			return len(deaf.comparisons().Overdue) == 0
+			st.Wait(time.Second)
+			return len(st.judge().Faults) == 0
 		})
 	})
 }
