@@ -135,6 +135,9 @@ func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snaps
 // switchTo replaces the keys by a snapshot. They stay until the shard has all of that, and a file
 // has them.
 func (s *session) switchTo(ctx context.Context, snap *snapshot, head Head, cause error) error {
+	if err := s.awaitJoins(ctx, head, cause); err != nil {
+		return err
+	}
 	count, err := s.stageSnapshot(ctx, snap)
 	if err != nil {
 		return fmt.Errorf("%s; store the new copy: %w", cause.Error(), err)

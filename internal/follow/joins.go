@@ -2,7 +2,10 @@ package follow
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -39,8 +42,11 @@ func (c *Catalog) joiners(own *auth.Tables) (users []auth.User) {
 // the source, if need be for a later poll. All other changes are stored first.
 func (l link) storeUsers(ctx context.Context, own *ownUsers, next *auth.Tables, c *Catalog) error {
 	waiting := c.joiners(&own.Tables)
-	if len(waiting) == 0 || !l.record.forwards() { // a cluster that is copying serves nobody
+	if len(waiting) == 0 {
 		return own.store(ctx, next)
+	}
+	if !l.record.forwards() { // the new copy may lack their keys, so they keep no rights there
+		return own.store(ctx, next.WithoutJoins(waiting, new(auth.Tables)))
 	}
 	if err := own.store(ctx, next.WithoutJoins(waiting, &own.Tables)); err != nil {
 		return err
@@ -96,8 +102,10 @@ func (s *Store) catchUpWhole(ctx context.Context) error {
 }
 
 // lacksJoin reports whether an event deletes a key that a user has left behind at the source, but
-// may still read here. The catalog c is newer than the events.
-func (s *session) lacksJoin(ctx context.Context, c *Catalog, events []kv.Event) (bool, error) {
+// may still read here. The catalog c is newer than the events, which have waited since began.
+func (s *session) lacksJoin(
+	ctx context.Context, c *Catalog, events []kv.Event, began time.Time,
+) (bool, error) {
 	if c.Contents == s.joined || len(c.Tenants) == 0 {
 		return false, nil
 	}
@@ -116,8 +124,50 @@ func (s *session) lacksJoin(ctx context.Context, c *Catalog, events []kv.Event) 
 		mayRead := own.ReaderOf(u.Name)
 		hides := func(e kv.Event) bool { return e.Deleted && mayRead(e.KV.Key) }
 		if slices.ContainsFunc(events, hides) {
+			s.reportJoin(&u, began)
 			return true, nil
 		}
 	}
 	return false, nil
+}
+
+// awaitJoins holds a start-over back until the users have joined their tenants here, since its
+// snapshot may lack the keys that they have left behind. mirrorUsers stores the joins meanwhile.
+// That takes no users from another history, so for those storeUsers has to hold the joins back.
+func (s *session) awaitJoins(ctx context.Context, head Head, cause error) error {
+	r := s.link.record
+	if errors.Is(cause, errDiverged) || !r.forwards() || head.Cluster != r.Cluster {
+		return nil
+	}
+	for began := s.cfg.Runtime.Now(); ; {
+		c, err := s.link.fetchCatalog(ctx, Poll{})
+		if errors.Is(err, errNoCatalog) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		own, err := s.readUsers(ctx)
+		if err != nil {
+			return err
+		}
+		waiting := c.joiners(&own.Tables)
+		if len(waiting) == 0 || own.areUndoneIn(&c.Users) || own.areOpenedBy(&c.Users) {
+			return nil
+		}
+		s.reportJoin(&waiting[0], began)
+		_, epoch := s.Mode()
+		if epoch > r.Epoch || !s.leads() || !s.cfg.Runtime.Sleep(ctx, pollPause) {
+			return errSuperseded
+		}
+	}
+}
+
+// reportJoin tells the status for which join the replay waits, once that has taken long.
+func (s *session) reportJoin(u *auth.User, began time.Time) {
+	if s.since(began) > stallMax {
+		s.report(taskReplay, fmt.Errorf("the replay waits for the tenant %s to catch up, since "+
+			"user %q has joined it and would lose its keys; see miruvor tenant show %[1]s",
+			u.Tenant, u.Name))
+	}
 }

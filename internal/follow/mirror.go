@@ -233,7 +233,7 @@ func (s *session) awaitClaims(ctx context.Context, events []kv.Event) error {
 		if err != nil {
 			return err
 		}
-		lacksJoin, err := s.lacksJoin(ctx, c, events)
+		lacksJoin, err := s.lacksJoin(ctx, c, events, began)
 		if err != nil || !lacksJoin && !s.lacksClaim(ctx, c, events) {
 			return err
 		}

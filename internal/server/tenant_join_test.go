@@ -66,8 +66,9 @@ func testJoinKeepsAHistoryThatIsCompactedByCount(t *testing.T) {
 
 // joinBehindStandby lets ann join the tenant shop, and deletes the key that she leaves behind. From
 // before the tenant gets its copy of the key, the standby gets no response that is late.
+// With startsOver, the standby is down meanwhile, and the primary compacts the default tenant.
 func joinBehindStandby(
-	t *testing.T, isLate func(method string, response []byte) bool,
+	t *testing.T, isLate func(method string, response []byte) bool, startsOver bool,
 ) (primary, standby tenantHost, deliver func()) {
 	primary = newTenantHost(t, "a")
 	primary.addJoiner("ann")
@@ -85,10 +86,17 @@ func joinBehindStandby(
 	standby.awaitKeys("ann", "/ann/", 1)
 	standby.awaitKeys("shop", "", 0)
 
+	if startsOver {
+		standby.stop()
+	}
 	delays.Store(true)
 	shop.put("late", "/ann/key")
 	must(0, primary.join("ann"))
 	must(kv.Delete(t.Context(), primary.root, kv.DeleteRequest{Range: annsKeys}))
+	if startsOver {
+		must(primary.root.Compact(t.Context(), primary.root.put("x", "y")))
+		standby.start()
+	}
 	return primary, standby, func() { delays.Store(false) }
 }
 
@@ -103,31 +111,38 @@ func keysAreLate(method string, response []byte) bool {
 	return method == "Watch" && bytes.Contains(response, []byte("late"))
 }
 
+// wantNoEmptyStore makes ann's serializable reads for some seconds. They may fail.
+func wantNoEmptyStore(t *testing.T, ann *cluster) {
+	t.Helper()
+	for range 40 {
+		resp, err := ann.Range(t.Context(), kv.RangeRequest{Range: annsKeys, Serializable: true})
+		if err == nil && len(resp.KVs) == 0 {
+			t.Fatal("ann finds an empty store")
+		}
+		virtual.Wait(100 * time.Millisecond)
+	}
+}
+
 func TestJoiningUserFindsItsKeysInAStandby(t *testing.T) {
-	for name, isLate := range map[string]func(string, []byte) bool{
-		"users": usersAreLate, "keys": keysAreLate,
+	for name, c := range map[string]struct {
+		isLate     func(string, []byte) bool
+		startsOver bool
+	}{
+		"users":                 {usersAreLate, false},
+		"keys":                  {keysAreLate, false},
+		"in a start-over, keys": {keysAreLate, true},
 	} {
 		virtual.Run(t, name+" are late", func(t *testing.T) {
-			a, b, deliver := joinBehindStandby(t, isLate)
+			a, b, deliver := joinBehindStandby(t, c.isLate, c.startsOver)
 			ann := b.as("ann", "")
-			keepsKeys := func() {
-				for range 40 {
-					local := kv.RangeRequest{Range: annsKeys, Serializable: true}
-					resp, err := ann.Range(t.Context(), local)
-					if err == nil && len(resp.KVs) == 0 {
-						t.Fatal("ann finds an empty store")
-					}
-					virtual.Wait(100 * time.Millisecond)
-				}
-			}
-			keepsKeys()
+			wantNoEmptyStore(t, ann)
 			_, err := ann.tryPut("/ann/new", 0)
 			left := must(a.root.Range(t.Context(), kv.RangeRequest{Range: annsKeys}))
 			if err == nil || len(left.KVs) > 0 {
 				t.Fatalf("a put returns %v, and the default tenant has %v", err, left.KVs)
 			}
 			deliver()
-			keepsKeys()
+			wantNoEmptyStore(t, ann)
 			b.awaitKeys("ann", "/ann/", 1)
 			ann.put("/ann/new")
 			a.awaitKeys("ann", "/ann/", 2)
@@ -136,7 +151,7 @@ func TestJoiningUserFindsItsKeysInAStandby(t *testing.T) {
 			b.awaitKeys("root", "/ann/", 0)
 		})
 		virtual.Run(t, name+" are lost", func(t *testing.T) {
-			a, b, _ := joinBehindStandby(t, isLate)
+			a, b, _ := joinBehindStandby(t, c.isLate, c.startsOver)
 			virtual.Wait(3 * time.Second)
 			a.stop()
 			b.root.promote(follow.Request{Force: true})
@@ -146,12 +161,56 @@ func TestJoiningUserFindsItsKeysInAStandby(t *testing.T) {
 	}
 }
 
+func TestStatusNamesTheJoinThatStopsTheReplay(t *testing.T) {
+	for name, startsOver := range map[string]bool{"replay": false, "start-over": true} {
+		virtual.Run(t, name, func(t *testing.T) {
+			_, b, deliver := joinBehindStandby(t, keysAreLate, startsOver)
+			b.await("the cause", func(st *kv.FollowStatus) bool {
+				return strings.Contains(st.Problem, `shop to catch up, since user "ann"`)
+			})
+			deliver()
+			b.awaitPromotable()
+		})
+	}
+}
+
+func TestOldPrimaryHoldsAJoinBack(t *testing.T) { virtual.Test(t, testOldPrimaryHoldsAJoinBack) }
+
+func testOldPrimaryHoldsAJoinBack(t *testing.T) {
+	a := newTenantHost(t, "a")
+	a.addJoiner("ann")
+	a.create("shop", kvjson.TenantChange{})
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitKeys("shop", "", 0)
+	b.root.promote(follow.Request{})
+	a.stop()
+	b.root.put("/ann/key")
+	b.as("root", "shop").put("late", "/ann/key")
+	must(0, b.join("ann"))
+	must(kv.Delete(t.Context(), b.root, kv.DeleteRequest{Range: annsKeys}))
+	must(b.root.Compact(t.Context(), b.root.put("x", "y")))
+
+	// The old primary starts over, while its tenant lacks ann's key.
+	var arrives atomic.Bool
+	p := &sourceProxy{intercept: func(method string, _, response []byte) {
+		for !arrives.Load() && keysAreLate(method, response) && t.Context().Err() == nil {
+			virtual.Wait(10 * time.Millisecond)
+		}
+	}}
+	a.config.FollowUser = "root:" + hostPassword
+	a.followsThrough(p, b.cluster).start()
+	a.awaitState(kv.Following)
+	wantNoEmptyStore(t, a.as("ann", ""))
+	arrives.Store(true)
+	a.awaitKeys("ann", "/ann/", 1)
+}
+
 func TestWriteThroughAStandbyFollowsAJoin(t *testing.T) {
 	virtual.Test(t, testWriteThroughAStandbyFollowsAJoin)
 }
 
 func testWriteThroughAStandbyFollowsAJoin(t *testing.T) {
-	a, b, deliver := joinBehindStandby(t, usersAreLate)
+	a, b, deliver := joinBehindStandby(t, usersAreLate, false)
 	time.AfterFunc(time.Second, deliver)
 	b.as("ann", "").put("/ann/new")
 	a.awaitKeys("ann", "/ann/", 2)
