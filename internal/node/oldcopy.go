@@ -28,9 +28,7 @@ func (t *thread) stopForOldCopy() {
 	t.worker.Abandon()
 	err, _ := reason.(error)
 	if errors.Is(err, replica.ErrOldCopy) {
-		if err := t.node.dir.MarkOldCopy(); err != nil {
-			t.node.log.Error("the data directory could not be marked as an old copy", "err", err)
-		}
+		t.markOldCopy()
 	}
 	switch {
 	case errors.Is(err, worker.ErrReverted):
@@ -52,6 +50,28 @@ func (t *thread) stopForOldCopy() {
 	}
 	t.inbox.close()
 	t.refuseAll()
+}
+
+// markOldCopy leaves the mark for which rebuild --undo refuses the directory.
+func (t *thread) markOldCopy() {
+	if err := t.node.dir.MarkOldCopy(); err != nil {
+		t.node.log.Error("the data directory could not be marked as an old copy", "err", err)
+	}
+}
+
+// publishOldCopy keeps the directory marked while the node goes on as an old copy. All workers
+// share that state, so the first thread does it for all.
+func (t *thread) publishOldCopy() {
+	isOld := t.worker.IsOldCopy()
+	if t.index != 0 || t.node.isOldCopy.Load() == isOld {
+		return
+	}
+	t.node.isOldCopy.Store(isOld)
+	if isOld {
+		t.markOldCopy()
+	} else if t.node.cause.Load() == nil {
+		_ = t.node.dir.UnmarkOldCopy() // a mark that stays only refuses an undo
+	}
 }
 
 // publishDoubt tells all threads what the one of the system shard knows.
@@ -123,7 +143,7 @@ func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
 // forgetOldCopy removes the mark that an earlier start has left, once the node has caught up.
 func (n *Node) forgetOldCopy() {
 	if n.dir.IsOldCopy() && poll(n.stopping, pollPause, n.hadReplicas.Load) &&
-		n.cause.Load() == nil {
+		n.cause.Load() == nil && !n.isOldCopy.Load() {
 		_ = n.dir.UnmarkOldCopy() // a mark that stays only refuses an undo
 	}
 }

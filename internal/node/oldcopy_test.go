@@ -69,6 +69,34 @@ func testOldCopyFailsWithAdvice(t *testing.T) {
 	})
 }
 
+// TestOldCopyIsMarkedWhileItWaits: a node that goes on as an old copy has the mark for which
+// rebuild --undo refuses a directory, until it has caught up.
+func TestOldCopyIsMarkedWhileItWaits(t *testing.T) {
+	virtual.Test(t, testOldCopyIsMarkedWhileItWaits)
+}
+
+func testOldCopyIsMarkedWhileItWaits(t *testing.T) {
+	c := newTestCluster(t, 3, 2, DurabilityOS)
+	c.awaitAll()
+	old := c.copyOf(2)
+	c.start(2)
+	c.awaitAll()
+	for range 20 {
+		c.load(0, 5)
+		c.awaitApplied()
+	}
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	c.configs[2].Dir = old
+	c.start(0)
+	c.start(2)
+	c.awaitThat("the mark", c.nodes[2].dir.IsOldCopy)
+	c.start(1)
+	c.awaitAll()
+	c.awaitThat("the mark to go", func() bool { return !c.nodes[2].dir.IsOldCopy() })
+}
+
 // TestFailureAmidAComparison: the pass that finds an old copy has opened a view, and never returns
 // it. The engine still closes without an error.
 func TestFailureAmidAComparison(t *testing.T) {

@@ -43,6 +43,8 @@ type resources struct {
 	widening atomic.Bool
 	// doubtsHistory is worker.Worker.DoubtsHistory.
 	doubtsHistory atomic.Bool
+	// isOldCopy is what worker.Worker.IsOldCopy has said last.
+	isOldCopy atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.
 	ownRemovals atomic.Int32
 	// running counts the node's own goroutines; stopping ends them, stopped is closed

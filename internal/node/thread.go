@@ -105,6 +105,7 @@ func (t *thread) run() {
 		t.stopwatch.EndPass(took)
 		eff.AddPass(took)
 		t.publishDoubt(now)
+		t.publishOldCopy()
 		t.carryOut(eff)
 		timer.set(now, eff.WakeAt)
 	}
