@@ -136,6 +136,20 @@ func (t *MergeTarget) waitsFor(e *raftpb.Entry) (bool, error) {
 	return !given || t.splits.cleaning.on, err
 }
 
+// WaitsForKeysOf reports whether the next entry to apply takes the keys of source, and has to wait.
+func (r *Replica) WaitsForKeysOf(source kv.ShardID) bool {
+	d, q := &r.state.desc, &r.applying
+	if !d.IsFixed() || d.Merge.With != source || len(q.messages) == 0 {
+		return false
+	}
+	rest := q.messages[0].GetEntries()[q.next:]
+	if len(rest) == 0 {
+		return false
+	}
+	waits, _ := r.mergeTarget.waitsFor(rest[0]) // apply reports the error
+	return waits
+}
+
 // take adds the source's state to this shard's.
 func (t *MergeTarget) take(b engine.Batch, e *raftpb.Entry) error {
 	source, err := loadState(t.cfg.Engine, t.state.desc.Merge.With)

@@ -22,6 +22,8 @@ type lifecycle struct {
 	// deleted are the shards whose logs wait until their deletion from the engine is durable.
 	// To wait for that flush would stop all other shards of the worker.
 	deleted []kv.ShardID
+	// strandedSince is when stopIfStranded first found a replica that can't go on, 0 for none.
+	strandedSince wire.Instant
 }
 
 // openAll opens all stored replicas. When it returns, the first records of their logs
@@ -260,6 +262,34 @@ func (l *lifecycle) removeMerged() {
 			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", g.ID, err))
 		}
 		l.forget(r)
+	}
+}
+
+// stopIfStranded panics with replica.ErrOldCopy if a replica waits for the keys of a closed merge.
+// It would wait for ever, because all nodes have deleted the shard that gave them.
+//
+// A merge is closed once each replica of the target has reported the keys as durable. So this one
+// has lost them since, or its shard has removed it. A removed replica is no fault of the node: it
+// has no place in the map or no leader, or it is deleted within leaderWait.
+func (l *lifecycle) stopIfStranded(now wire.Instant) {
+	m := l.replicas.rpc.Map()
+	i := slices.IndexFunc(m.System.Merged, func(g placement.Merged) bool {
+		r, ok := l.replicas.byShard[g.Into]
+		if !ok || g.Open || !r.WaitsForKeysOf(g.ID) || r.Leader() == 0 {
+			return false
+		}
+		s := m.Shard(g.Into)
+		return s != nil && slices.Contains(slices.Concat(s.Nodes, m.StandbysOf(s)), l.cfg.Node)
+	})
+	switch {
+	case i < 0:
+		l.strandedSince = 0
+	case l.strandedSince == 0:
+		l.strandedSince = now
+	case now > l.strandedSince+l.cfg.Timing.Of(leaderWait):
+		g := m.System.Merged[i]
+		panic(fmt.Errorf("%w: shard %d lacks the keys that it has taken from shard %d in a merge",
+			replica.ErrOldCopy, uint32(g.Into), uint32(g.ID)))
 	}
 }
 

@@ -188,6 +188,9 @@ func (w *Witness) withdraw() {
 	w.behind++ // no other worker mends it any more
 }
 
+// IsOldCopy reports whether the node's Witness has found an old copy that has not caught up yet.
+func (w *Worker) IsOldCopy() bool { return w.witnessing.old.Load() }
+
 // witnessing is a worker's part of the Witness.
 type witnessing struct {
 	*Witness

@@ -198,6 +198,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.removalChecks.tick(now)
 	w.comparisons.tick(now)
 	w.lifecycle.removeMerged()
+	w.lifecycle.stopIfStranded(now)
 	if w.lifecycle.removeLogs() {
 		w.effects.WriteLog = true
 	}
