@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
@@ -81,6 +82,43 @@ func testCompareRebuildsOrRaisesAlarm(t *testing.T) {
 		return slices.Contains(c.status(0).Alarms, kv.Alarm{Node: 2, Kind: kv.AlarmCorrupt}) &&
 			c.nodes[0].Findings().Has(3, health.ReplicasDisagree)
 	})
+}
+
+// The replicas agree again only after all nodes have restarted. The alarms of their dispute end,
+// and one that an operator has raised since then stays.
+func TestMendedAlarmEndsAfterRestart(t *testing.T) { virtual.Test(t, testMendedAlarmEnds) }
+
+func testMendedAlarmEnds(t *testing.T) {
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	rev := c.put(0, "a", "right")
+	c.awaitApplied()
+	c.stop(2)
+	c.changeValue(1, "a", rev, "wrong")
+	c.awaitThat("the alarms", func() bool { return len(c.nodes[0].alarms()) == 2 })
+	sleep(t.Context(), 5*time.Second) // in virtual time, for each node to take note
+	c.changeValue(1, "a", rev, "right")
+	c.stop(1)
+	c.stop(0)
+	for i := range 3 {
+		c.start(i)
+	}
+	c.awaitAll()
+	c.awaitThat("the end of the alarms", func() bool { return len(c.nodes[0].alarms()) == 0 })
+
+	sleep(t.Context(), 5*time.Second) // in virtual time, for each node to take note
+	byHand := kv.Alarm{Node: 2, Kind: kv.AlarmCorrupt}
+	if _, err := c.nodes[0].RaiseAlarm(t.Context(), byHand); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 3 {
+		c.stop(i)
+		c.start(i)
+	}
+	sleep(t.Context(), 20*time.Second)
+	if got := c.nodes[0].alarms(); !slices.Equal(got, []kv.Alarm{byHand}) {
+		t.Errorf("the alarms are %v, and not the operator's", got)
+	}
 }
 
 // With etcd's InitialCorruptCheck, a node that is ready never serves the changed value.

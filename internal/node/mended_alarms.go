@@ -1,12 +1,15 @@
 package node
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // clearAlarmsOfRemoved clears the alarms of nodes that have left the cluster, and have taken their
@@ -29,46 +32,87 @@ const recheckPauseMax = 10 * time.Minute
 // A stored alarm does not say who has raised it. So this node acts only after it has seen replicas
 // differ, and leaves alone an alarm that an operator or a promotion has raised.
 func (n *Node) clearMendedAlarms() {
-	differed := map[kv.NodeID]bool{}
-	for pause := time.Second; sleep(n.stopping, pause); {
+	disputed := disputedAlarms{engine: n.engine}
+	err := disputed.load()
+	for pause := time.Second; err == nil && sleep(n.stopping, pause); {
 		n.clearAlarmsOfRemoved()
+		if n.systemState.Load() == nil { // the alarms are not known yet
+			continue
+		}
 		found := n.Findings()
-		n.noteDiffering(found, differed)
-		alarms := slices.DeleteFunc(slices.Clone(n.alarms()), func(a kv.Alarm) bool {
-			return a.Kind != kv.AlarmCorrupt || !differed[a.Node]
-		})
-		if len(alarms) == 0 || slices.ContainsFunc(found, spoilsComparison) {
+		err = disputed.update(n.alarms(), slices.ContainsFunc(found, isDifference))
+		if err != nil || len(disputed.alarms) == 0 || slices.ContainsFunc(found, spoilsComparison) {
 			pause = time.Second
 			continue
 		}
 		run := compareRun{node: n, topic: replicasTopic, stall: compareStall}
-		result, err := run.do(n.stopping, func(int, int) {})
-		if err != nil || len(result.Problems) > 0 {
+		if result, err := run.do(n.stopping, func(int, int) {}); err != nil ||
+			len(result.Problems) > 0 {
 			pause = min(2*pause, recheckPauseMax)
 			continue
 		}
-		for _, a := range alarms {
-			changed, err := n.ClearAlarm(n.stopping, a)
-			differed[a.Node] = err != nil // then it is tried again
-			if changed {
-				n.log.Info("the replicas agree again, so an alarm is cleared", event.Repair,
-					event.About(a.Node))
-			}
-		}
+		err = disputed.update(n.clearAgreed(disputed.alarms), false)
+	}
+	if err != nil {
+		n.fail(err)
 	}
 }
 
-// noteDiffering adds the nodes that have the alarm while replicas differ. A finding names only one
-// node of a dispute, so it can't tell which they are.
-func (n *Node) noteDiffering(found health.Findings, differed map[kv.NodeID]bool) {
-	if !slices.ContainsFunc(found, isDifference) {
-		return
-	}
-	for _, a := range n.alarms() {
-		if a.Kind == kv.AlarmCorrupt && !a.IsFence() {
-			differed[a.Node] = true
+// clearAgreed clears the alarms of replicas that agree again. It returns those to try again.
+func (n *Node) clearAgreed(alarms []kv.Alarm) (left []kv.Alarm) {
+	for _, a := range alarms {
+		switch changed, err := n.ClearAlarm(n.stopping, a); {
+		case err != nil:
+			left = append(left, a)
+		case changed:
+			n.log.Info("the replicas agree again, so an alarm is cleared", event.Repair,
+				event.About(a.Node))
 		}
 	}
+	return left
+}
+
+// disputedAlarms are the alarms for corrupt data that this node has seen while replicas differed.
+// The engine keeps them, since the replicas may come to agree only after all nodes have restarted.
+type disputedAlarms struct {
+	engine engine.Engine
+	alarms []kv.Alarm
+}
+
+func disputedKey() []byte { return keyspace.NodeKey(keyspace.KindDisputed) }
+
+func (d *disputedAlarms) load() error {
+	data, err := d.engine.Get(disputedKey())
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	stored, err := keyspace.ParseAlarms(data)
+	d.alarms = stored.Raised
+	return err
+}
+
+// update forgets the alarms that are no longer raised. While replicas differ it adds all raised
+// alarms for corrupt data, because a finding names only one node of a dispute.
+func (d *disputedAlarms) update(raised []kv.Alarm, replicasDiffer bool) error {
+	next := slices.DeleteFunc(slices.Clone(raised), func(a kv.Alarm) bool {
+		isDisputed := replicasDiffer && a.Kind == kv.AlarmCorrupt && !a.IsFence()
+		return !isDisputed && !slices.Contains(d.alarms, a)
+	})
+	if slices.Equal(next, d.alarms) {
+		return nil
+	}
+	d.alarms = next
+	b := d.engine.NewBatch()
+	var err error
+	if len(next) == 0 {
+		err = b.Delete(disputedKey())
+	} else {
+		err = b.Set(disputedKey(), keyspace.AppendAlarms(nil, keyspace.Alarms{Raised: next}))
+	}
+	return errors.Join(err, b.Commit(), d.engine.Flush())
 }
 
 // isDifference reports whether a finding is of replicas that differ.

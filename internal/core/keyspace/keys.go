@@ -62,6 +62,7 @@ const (
 	KindSuspended   Kind = 's'
 	KindQuarantined Kind = 'x'
 	KindSamples     Kind = 't'
+	KindDisputed    Kind = 'w'
 )
 
 const (
