@@ -149,6 +149,7 @@ func (f *File) head(context.Context, kv.Range) (sourceHead, error) { return f.at
 var errPageFull = errors.New("the page is full")
 
 func (f *File) read(ctx context.Context, req kv.RangeRequest) (resp kv.RangeResponse, _ error) {
+	pageBytes := 0
 	// The timeout of a request is for the network. A count of many keys may take longer.
 	err := f.keys.Keys(context.WithoutCancel(ctx), req.Range, func(page []kv.KeyValue) error {
 		if req.CountOnly {
@@ -161,7 +162,8 @@ func (f *File) read(ctx context.Context, req kv.RangeRequest) (resp kv.RangeResp
 			}
 		}
 		resp.KVs = append(resp.KVs, page...)
-		if len(resp.KVs) >= req.Limit {
+		pageBytes += (&kv.RangeResponse{KVs: page}).Size()
+		if len(resp.KVs) >= req.Limit || pageBytes >= pageBytesGoal {
 			return errPageFull
 		}
 		return nil
