@@ -208,9 +208,8 @@ func (c *claim) copy(
 func (c *claim) count(events []kv.Event) error {
 	for i := range events {
 		v := &events[i].KV
-		if len(v.Key) > kv.ShortKeyBytes {
-			return kv.Invalid("the key %.100q is too long: a tenant's limit is %d bytes", v.Key,
-				kv.ShortKeyBytes)
+		if err := kv.CheckTenantKey(v.Key); err != nil {
+			return err
 		}
 		c.bytes += int64(len(v.Key) + len(v.Value))
 		if v.Lease == 0 || events[i].Deleted {

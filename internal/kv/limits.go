@@ -22,6 +22,15 @@ type Limits struct {
 // ShortKeyBytes is the longest key that can begin a shard, and is sure to fit into a URL.
 const ShortKeyBytes = 64 << 10
 
+// CheckTenantKey refuses a key that is too long to be copied into a tenant.
+func CheckTenantKey(key []byte) error {
+	if len(key) > ShortKeyBytes {
+		return Invalid("the key %.100q is too long: a tenant's limit is %d bytes", key,
+			ShortKeyBytes)
+	}
+	return nil
+}
+
 // DefaultLimits are etcd's. There only the size of a gRPC message limits a key.
 var DefaultLimits = Limits{
 	KeyBytesMax:     2 << 20,

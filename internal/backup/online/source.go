@@ -126,7 +126,7 @@ func (s *Service) load(
 		return nil, err
 	}
 	src := &Source{old: old, keys: file.Source, header: file.Header}
-	if err = src.checkPrefix(ctx); err == nil && file.Owner != nil {
+	if err = src.checkKeys(ctx, file.Owner != nil); err == nil && file.Owner != nil {
 		src.saved = *file.Owner
 		err = src.checkOwner(from)
 	}
@@ -137,16 +137,21 @@ func (s *Service) load(
 	return src, nil
 }
 
-// checkPrefix makes sure that a tenant with a prefix gets no keys that nobody could reach.
-func (src *Source) checkPrefix(ctx context.Context) error {
-	if len(src.old.Prefix) == 0 {
+// checkKeys refuses keys outside the tenant's prefix, which nobody could reach, and keys that are
+// too long. A tenant's file may have long keys, since 0.4.0 let them in and it must stay usable.
+func (src *Source) checkKeys(ctx context.Context, isOfTenant bool) error {
+	if len(src.old.Prefix) == 0 && isOfTenant {
 		return nil
 	}
 	return src.keys.ByRevision(ctx, func(events []kv.Event) error {
 		for i := range events {
-			if key := events[i].KV.Key; !bytes.HasPrefix(key, src.old.Prefix) {
+			key := events[i].KV.Key
+			if !bytes.HasPrefix(key, src.old.Prefix) {
 				return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix "+
 					"%q; miruvor import --prefix copies a part", sourceName, key, src.old.Prefix)
+			}
+			if err := kv.CheckTenantKey(key); err != nil && !isOfTenant {
+				return kv.Invalid("%v; miruvor restore makes a cluster of the file", err)
 			}
 		}
 		return nil
