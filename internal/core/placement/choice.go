@@ -175,10 +175,15 @@ func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
 	}
 	down, st := slices.DeleteFunc(slices.Clone(s.Nodes), answers), c.reports.leaders[s.ID]
 	for _, other := range down {
-		if 2*len(down) >= len(s.Nodes) || st != nil && !votesOn(st, other) {
-			return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove "+
-				"%[3]s first", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(other))
+		if 2*len(down) < len(s.Nodes) && (st == nil || votesOn(st, other)) {
+			continue
 		}
+		if c.reports.reached[other] {
+			return kv.Invalid("%s can't hand over shard %d while %s has a fault: miruvor status "+
+				"names it and the remedy", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(other))
+		}
+		return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove "+
+			"%[3]s first", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(other))
 	}
 	return nil
 }

@@ -72,6 +72,18 @@ func TestCopiesOfLeavingNode(t *testing.T) {
 	}
 }
 
+// A node that runs and has a fault is not called down.
+func TestLeavingBesideFaultyNode(t *testing.T) {
+	w := spareWorld(t, 3, 0)
+	answers := w.reports()
+	answers[0].Status.Alarms = []kv.Alarm{{Node: 2, Kind: kv.AlarmCorrupt}}
+	const want = "n3 can't hand over shard 0 while n2 has a fault: miruvor status names it and " +
+		"the remedy"
+	if _, err := w.m.Leave(3, NewReports(answers)); fmt.Sprint(err) != want {
+		t.Error(err)
+	}
+}
+
 // A node needs room for all the copies that it is to get.
 func TestRoomForAllCopies(t *testing.T) {
 	w := spareWorld(t, 3, 1)
