@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math/bits"
 	"os"
 	"slices"
 )
@@ -62,9 +63,20 @@ func (s *Sorter) Add(key, value []byte) error {
 			return err
 		}
 	}
-	s.pairs = append(s.pairs, place{len(s.data), len(key), len(value)})
+	s.data = grow(s.data, len(key)+len(value), s.memory)
+	s.pairs = append(grow(s.pairs, 1, s.memory), place{len(s.data), len(key), len(value)})
 	s.data = append(append(s.data, key...), value...)
 	return nil
+}
+
+// grow makes room for n more items. It doubles the capacity, up to a limit. Left to itself, append
+// adds a quarter at a time, which leaves garbage of five times the final size.
+func grow[T any](items []T, n, limit int) []T {
+	need := len(items) + n
+	if need <= cap(items) || need > limit {
+		return items
+	}
+	return append(make([]T, 0, min(1<<bits.Len(uint(need-1)), limit)), items...)
 }
 
 func (s *Sorter) sort() {

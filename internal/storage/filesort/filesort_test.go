@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"testing"
 )
@@ -39,6 +40,25 @@ func TestSorted(t *testing.T) {
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("%v is left: %v", left, err)
+		}
+	}
+}
+
+// A sorter allocates little more than twice what it holds, whether that is little or all it may.
+func TestGarbage(t *testing.T) {
+	pair := make([]byte, 1<<10)
+	for _, size := range []int{1 << 20, memoryDefault} {
+		s := New(t.TempDir())
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range size / len(pair) {
+			if err := s.Add(pair[:10], pair[10:]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		if got := after.TotalAlloc - before.TotalAlloc; got > uint64(size)*5/2 {
+			t.Errorf("%d bytes are allocated for %d", got, size)
 		}
 	}
 }
