@@ -9,7 +9,7 @@ import (
 // TestGrowth: shards that grow are split while clients work and nodes fail, until no
 // change is left to make.
 func TestGrowth(t *testing.T) {
-	seeds := suite.Size[uint64](8, 60)
+	seeds := suite.Size[uint64](4, 60)
 	splits := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -9,7 +9,7 @@ import (
 
 // TestNodesChange: nodes join, leave, and are replaced while clients work and nodes fail.
 func TestNodesChange(t *testing.T) {
-	seeds := suite.Size[uint64](8, 40)
+	seeds := suite.Size[uint64](4, 40)
 	joins, losses := 0, 0
 	for seed := range seeds {
 		cfg := Random(seed)

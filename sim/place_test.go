@@ -9,7 +9,7 @@ import (
 
 // TestPlace: shards move between nodes while clients work and nodes fail.
 func TestPlace(t *testing.T) {
-	seeds := suite.Size[uint64](8, 40)
+	seeds := suite.Size[uint64](4, 40)
 	moves := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -12,7 +12,7 @@ var recoveriesFlag = flag.Uint64("recoveries", 0, "seeds of TestRecovery and Tes
 
 // TestRecovery runs seeds that lose nodes for good, and recover.
 func TestRecovery(t *testing.T) {
-	n, ways := cmp.Or(*recoveriesFlag, suite.Size[uint64](10, 60)), map[Way]int{}
+	n, ways := cmp.Or(*recoveriesFlag, suite.Size[uint64](5, 60)), map[Way]int{}
 	for seed := *firstFlag; seed < *firstFlag+n; seed++ {
 		cfg := Random(seed)
 		cfg.mayAddTenants()

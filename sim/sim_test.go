@@ -62,7 +62,7 @@ func configOf(t *testing.T, seed uint64) Config {
 }
 
 func TestSeeds(t *testing.T) {
-	first, n := *firstFlag, cmp.Or(*seedsFlag, suite.Size[uint64](10, 40))
+	first, n := *firstFlag, cmp.Or(*seedsFlag, suite.Size[uint64](5, 40))
 	if *seedFlag >= 0 {
 		first, n = uint64(*seedFlag), 1
 	}

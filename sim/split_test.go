@@ -10,7 +10,7 @@ import (
 // TestSplit: shards are split while clients work and nodes fail. Half of the clusters
 // begin with one shard, whose log assigns the revisions until the first split.
 func TestSplit(t *testing.T) {
-	seeds := suite.Size[uint64](8, 60)
+	seeds := suite.Size[uint64](4, 60)
 	splits := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // reportOf is a run of reads, with its trace. The failure is about the third one, which
@@ -73,6 +74,7 @@ func TestStoryOfNobodyIsTheEnd(t *testing.T) {
 
 // The failing example in docs/internals/testing.md fails.
 func TestExampleFails(t *testing.T) {
+	suite.SkipIfQuick(t)
 	if !mutanttest.Planted(t) {
 		return
 	}

@@ -96,6 +96,7 @@ func wantCount(t *testing.T, n *Node, count int) {
 // file, and acknowledges nothing from then on, though all later syncs would succeed.
 // After a restart it has all acknowledged writes.
 func TestFailedSyncIsTheEnd(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	kinds := []string{"/log/", "MANIFEST", ".sst"}
 	if !suite.Long() {
@@ -196,6 +197,7 @@ func TestStartWaitsForRoom(t *testing.T) {
 // TestIdleNodeNoticesItsDisk takes the disk from a node that has nothing to write, or one
 // of the disks.
 func TestIdleNodeNoticesItsDisk(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for files, errno := range map[string]syscall.Errno{
 		"": syscall.EROFS, "/log/": syscall.EIO, "/engine/": syscall.EROFS,

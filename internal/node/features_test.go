@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // oldFormats are what the release before the previous one tells its peers.
@@ -54,6 +55,7 @@ func TestNewFormatBarsPreviousRelease(t *testing.T) {
 
 // One node of an old cluster gets this release. Its directory stays as it is while the other runs.
 func TestOldDirectoryWaitsBesideOldRelease(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, 1, DurabilityOS)
 	c.awaitAll()

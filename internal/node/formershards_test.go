@@ -10,12 +10,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestReadyAfterShardHasMovedAway: n1 returns empty while its shard moves to n4. The shard would
 // not survive the restart of n2 before n4 has its copy.
 func TestReadyAfterShardHasMovedAway(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testReadyAfterShardHasMovedAway)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -149,7 +150,10 @@ func TestRestartedFounderStillFounds(t *testing.T) {
 
 // TestLostFounderJoins: a recovery has taken n1 as lost on a node that never met it. n1 may have
 // voted all the same, and other emptied nodes would let it found again.
-func TestLostFounderJoins(t *testing.T) { virtual.Test(t, testLostFounderJoins) }
+func TestLostFounderJoins(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testLostFounderJoins)
+}
 
 func testLostFounderJoins(t *testing.T) {
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})

@@ -41,7 +41,10 @@ func (c *testCluster) planJoin(name string) int {
 
 // TestOneNodeBecomesThree: two nodes join while others write, and get copies of
 // everything. Later starts need no address to join at.
-func TestOneNodeBecomesThree(t *testing.T) { virtual.Test(t, testOneNodeBecomesThree) }
+func TestOneNodeBecomesThree(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testOneNodeBecomesThree)
+}
 
 func testOneNodeBecomesThree(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{Shards: 2, Replicas: 3}, Config{Durability: DurabilityOS})
@@ -187,6 +190,7 @@ func (n *Node) helloOf(peer wire.Node) *wire.Hello {
 // joined as soon as they greet it, also without an announcement of the map. It asks for newer
 // maps by itself, but only every three seconds, and refuses them until then.
 func TestNewcomersAreMet(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()

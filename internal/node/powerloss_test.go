@@ -45,6 +45,7 @@ func tries(all int) int { return suite.Size(all/3, all) }
 // TestPowerLossIsSeen runs with a durability that answers without a sync, to show that
 // the test above would notice the lost writes.
 func TestPowerLossIsSeen(t *testing.T) {
+	suite.SkipIfQuick(t)
 	run := newPowerRun(t, 1, DurabilityOS)
 	for range 40 {
 		if err := run.cycle(); err != nil {

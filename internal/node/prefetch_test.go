@@ -55,6 +55,7 @@ func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }
 // TestColdReadsShareTheirWaits: with empty caches, each operation that reads many values
 // prefetches most of them.
 func TestColdReadsShareTheirWaits(t *testing.T) {
+	suite.SkipIfQuick(t)
 	if storage.Default != storage.Pebble {
 		t.Skip("the disk is slow for Pebble's blob files")
 	}

@@ -289,6 +289,7 @@ func testOldCopyDoesNotComeBack(t *testing.T) {
 }
 
 func TestDirectoryWithoutReplicasComesBack(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTestCluster(t, 5, 1, DurabilityOS)
 	c.awaitAll()

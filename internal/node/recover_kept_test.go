@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -48,6 +49,7 @@ var lossOfSecond = repair.Loss{Nodes: []string{"n2"}}
 
 // Each kind of recovery keeps the directory as it was, even once the recovered node has run.
 func TestRecoveryKeepsACopy(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, recoverDir := range map[string]func(string) error{
 		"by a plan": recoverByPlan,
 		"alone":     func(dir string) error { _, err := repair.Recover(dir); return err },
@@ -83,6 +85,7 @@ func TestRecoveryKeepsACopy(t *testing.T) {
 
 // A recovery is killed at each write, and repeated. No copy is from a half-recovered state.
 func TestKilledRecoveryKeepsItsCopy(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testKilledRecoveryKeepsItsCopy)
 }
 

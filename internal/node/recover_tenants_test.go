@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -113,6 +114,7 @@ func TestRecoveryOfAnOlderCopyNeverGoesBack(t *testing.T) {
 // A shard has one replica, so --lost has nothing to recover of it. The directory may be an older
 // copy all the same, and the shard skips revisions with those that are recovered.
 func TestRecoveryInPlaceSkipsRevisionsOfSoleReplicas(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTenantCluster(t, 2, DurabilityOS)
 	c.put(0, "k", "kept")
@@ -174,6 +176,7 @@ func TestRecoverTenants(t *testing.T) {
 
 // The last replica of the system shard has missed a map that n4 has: that of an unfinished claim.
 func TestRecoverFromStaleSystemShard(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRecoverFromStaleSystemShard)
 }
 

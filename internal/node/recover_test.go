@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -107,7 +108,10 @@ func testRecover(t *testing.T) {
 
 // TestRecoverWithoutAllShards: the remaining node has no copy of some shards. They
 // start empty, and so does one of which it has only leftover data.
-func TestRecoverWithoutAllShards(t *testing.T) { virtual.Test(t, testRecoverWithoutAllShards) }
+func TestRecoverWithoutAllShards(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testRecoverWithoutAllShards)
+}
 
 func testRecoverWithoutAllShards(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})

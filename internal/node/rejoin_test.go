@@ -17,12 +17,16 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestDeletedDirectoryRejoins deletes a node's directory. The node must rejoin as a new
 // replica, first as a learner, and end with the same data.
-func TestDeletedDirectoryRejoins(t *testing.T) { virtual.Test(t, testDeletedDirectoryRejoins) }
+func TestDeletedDirectoryRejoins(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testDeletedDirectoryRejoins)
+}
 
 func testDeletedDirectoryRejoins(t *testing.T) {
 	c := newTestCluster(t, 3, 3, DurabilityOS)

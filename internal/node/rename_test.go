@@ -78,6 +78,7 @@ func relist(cfg *Config, from, to string) {
 // members of their configuration have. The new name brings a lost node back, and the old one
 // is free.
 func TestRename(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for _, relisted := range []bool{false, true} {
 		virtual.Run(t, fmt.Sprint("relisted=", relisted), func(t *testing.T) {
@@ -157,7 +158,10 @@ func testRenameSingleNode(t *testing.T) {
 }
 
 // TestRenameRefusesWrongTurns: the directory of another member, and a copy of one.
-func TestRenameRefusesWrongTurns(t *testing.T) { virtual.Test(t, testRenameRefusesWrongTurns) }
+func TestRenameRefusesWrongTurns(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testRenameRefusesWrongTurns)
+}
 
 func testRenameRefusesWrongTurns(t *testing.T) {
 	c := planCluster(t, 3, Cluster{}, Config{Durability: DurabilityOS})
@@ -199,6 +203,7 @@ func testRenameRefusesWrongTurns(t *testing.T) {
 // TestRenameToNameTakenMeanwhile: the directory does not know the member whose name the node
 // is started with. The node stops, and the cluster keeps its name.
 func TestRenameToNameTakenMeanwhile(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRenameToNameTakenMeanwhile)
 }
 

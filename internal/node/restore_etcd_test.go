@@ -126,6 +126,7 @@ func (p past) equals(t *testing.T, want past) {
 // TestRestoreFromEtcd: the new cluster has the history, leases, users and roles of an
 // etcd snapshot, whatever its shape, also after a restart.
 func TestRestoreFromEtcd(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	file, want := etcdOriginal(t)
 	shapes := map[int]int{1: 1, 3: 5}

@@ -11,10 +11,14 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-func TestRestoreTenantsOnMoreNodes(t *testing.T) { virtual.Test(t, testRestoreTenantsOnMoreNodes) }
+func TestRestoreTenantsOnMoreNodes(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testRestoreTenantsOnMoreNodes)
+}
 
 func testRestoreTenantsOnMoreNodes(t *testing.T) {
 	ctx, old := t.Context(), newTenantCluster(t, 1, DurabilityMemory).nodes[0]

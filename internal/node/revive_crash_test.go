@@ -88,6 +88,7 @@ func testRecoverShardsIsKilled(t *testing.T) {
 // would take for its own. So wherever it is killed, a directory with one is recovered or refused.
 // A second recovery can't leave out such a shard.
 func TestKilledRecoveryDoesNotStart(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testKilledRecoveryDoesNotStart)
 }
 

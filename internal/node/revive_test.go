@@ -99,7 +99,10 @@ func (c *testCluster) awaitDeclaredLost(i int, want ...string) {
 
 // TestRecoverShards: two of five nodes are lost, and with them the majority of the system
 // shard and of two others. No node has all keys, and yet none is lost.
-func TestRecoverShards(t *testing.T) { virtual.Test(t, testRecoverShards) }
+func TestRecoverShards(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testRecoverShards)
+}
 
 func testRecoverShards(t *testing.T) {
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
@@ -148,7 +151,10 @@ func testRecoverShards(t *testing.T) {
 
 // TestRecoverOneOfTwoCopies: three of five copies are lost. The operator chooses one of
 // the others, which replaces the second. Then the lost nodes can be removed.
-func TestRecoverOneOfTwoCopies(t *testing.T) { virtual.Test(t, testRecoverOneOfTwoCopies) }
+func TestRecoverOneOfTwoCopies(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testRecoverOneOfTwoCopies)
+}
 
 func testRecoverOneOfTwoCopies(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
@@ -217,6 +223,7 @@ func TestRecoverRefusesWrongTurns(t *testing.T) {
 // TestRecoverLeavesReplacedCopies: a node was replaced while it was down, and nobody is left
 // to tell it. Its old copies must not take the place of the current ones.
 func TestRecoverLeavesReplacedCopies(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRecoverLeavesReplacedCopies)
 }
 

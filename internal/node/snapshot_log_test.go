@@ -12,12 +12,16 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestLogForSnapshotIsBounded: a shard is written faster than it is copied. Its log is kept for
 // the receiver while the disk has room for it, and no longer.
-func TestLogForSnapshotIsBounded(t *testing.T) { virtual.Test(t, testLogForSnapshotIsBounded) }
+func TestLogForSnapshotIsBounded(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testLogForSnapshotIsBounded)
+}
 
 func testLogForSnapshotIsBounded(t *testing.T) {
 	bounds := replica.DefaultBounds()

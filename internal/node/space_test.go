@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -150,6 +151,7 @@ func TestQuota(t *testing.T) {
 // The engine underrates garbage that compresses worse than the rest. Defragment frees it, also
 // if its caller does not wait.
 func TestDefragment(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

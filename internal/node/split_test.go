@@ -24,6 +24,7 @@ import (
 // TestSplitCrash: power is lost at any moment while shards are split and merged. The
 // directory is then consistent, and a node that starts from it has every key.
 func TestSplitCrash(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	const keys = 400
 	left, _ := crashesOfSplits(t, keys)

@@ -9,10 +9,12 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 func TestTenantsFollowJoinsAndDrains(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testTenantsFollowJoinsAndDrains)
 }
 

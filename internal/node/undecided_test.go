@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestFirstSettingsAreCorrected starts two of three nodes with a wrong address of the
 // third. Neither has data, so nobody should have to remove a directory.
 func TestFirstSettingsAreCorrected(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := planCluster(t, 3, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
 	right := c.configs[0].Cluster.Members

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -85,6 +86,7 @@ func testKeyChangesTwiceBeforeCompaction(t *testing.T) {
 
 // TestRestoreLooksLikeKeyChangedTwice has two histories that a reconnect can't tell apart.
 func TestRestoreLooksLikeKeyChangedTwice(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRestoreLooksLikeKeyChangedTwice)
 }
 

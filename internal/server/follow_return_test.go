@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -143,6 +144,7 @@ func testRecoveredPrimaryFollowsWithoutSharedKeys(t *testing.T) {
 }
 
 func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for name, choose := range map[string]func(a, b *cluster){
 		"drill": func(a, b *cluster) {
@@ -174,6 +176,7 @@ func TestServingPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
 }
 
 func TestRestartedPrimaryKeepsItsKeysAfterDrill(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRestartedPrimaryKeepsItsKeysAfterDrill)
 }
 
@@ -202,6 +205,7 @@ func (c *cluster) missSwitch(to *cluster) {
 }
 
 func TestPrimaryThatMissedItsFenceFollows(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testPrimaryThatMissedItsFenceFollows)
 }
 
@@ -213,6 +217,7 @@ func testPrimaryThatMissedItsFenceFollows(t *testing.T) {
 }
 
 func TestPrimaryHeedsSuccessorOfSuccessor(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testPrimaryHeedsSuccessorOfSuccessor)
 }
 
@@ -339,6 +344,7 @@ func testRestoredPrimaryGoesOnBesideStaleSuccessor(t *testing.T) {
 }
 
 func TestForceFencesTenantsThatMove(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testForceFencesTenantsThatMove)
 }
 

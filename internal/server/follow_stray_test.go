@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -63,6 +64,7 @@ func (c *cluster) requireNoStartOver(source *cluster) {
 // TestStrayWhileSourceIsDown lets the endpoint in use lead elsewhere after a reconnect. Clusters
 // with the same name and token have the same ID.
 func TestStrayWhileSourceIsDown(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for why, test := range map[string]struct{ token, keys string }{
 		"leads to cluster":            {"other", "x y z"},

@@ -233,7 +233,10 @@ func loseLastWrites(t *testing.T) (_, _ *cluster) {
 	return a.start(), b
 }
 
-func TestSourceSkipsLostWrites(t *testing.T) { virtual.Test(t, testSourceSkipsLostWrites) }
+func TestSourceSkipsLostWrites(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testSourceSkipsLostWrites)
+}
 
 func testSourceSkipsLostWrites(t *testing.T) {
 	a, b := loseLastWrites(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -26,6 +27,7 @@ func (c *cluster) addRoot(name string) {
 }
 
 func TestSourceLosesOnlyUsers(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for name, added := range map[string][]string{"lower revision": nil, "same revision": {"bob"}} {
 		virtual.Run(t, name, func(t *testing.T) {
@@ -75,6 +77,7 @@ func (c *cluster) restartIn(dir string) {
 }
 
 func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for name, lost := range map[string][]string{"same keys": nil, "start-over": {"y"}} {
 		virtual.Run(t, name, func(t *testing.T) {
@@ -110,6 +113,7 @@ func TestRestoredSourceDoesNotOpenStandby(t *testing.T) {
 }
 
 func TestSourceIsRestoredBeforeItsFirstWrites(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testSourceIsRestoredBeforeItsFirstWrites)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -70,6 +71,7 @@ func (h tenantHost) awaitPromotable() {
 }
 
 func TestStandbySwitchesWithTenantsAndBack(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testStandbySwitchesWithTenantsAndBack)
 }
 
@@ -124,6 +126,7 @@ func testStandbySwitchesWithTenantsAndBack(t *testing.T) {
 }
 
 func TestRepairedPrimaryKeepsItsTenants(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRepairedPrimaryKeepsItsTenants)
 }
 

@@ -9,12 +9,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestCutOffNodeServesWhatItHas: it sends past events, but decides no compare. The watch goes on
 // when the node is back.
 func TestCutOffNodeServesWhatItHas(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for _, shards := range []int{1, 3} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testCutOff(t, shards) })

@@ -25,6 +25,7 @@ import (
 // A stream that is not read takes its caller's memory, and loses it to one that is. That one misses
 // nothing, and nothing stays in the ledger.
 func TestUnreadStreamEndsForAnother(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	l := newLimitedUser(t, kv.Share{})
 	l.ledger.SetSize(admission.Events, 1<<20)
@@ -119,6 +120,7 @@ func TestStreamWithTooManyMessagesEnds(t *testing.T) {
 
 // What a client keeps open counts for it, and is given back.
 func TestLongRequestsAreCounted(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	l := newLimitedUser(t, kv.Share{})
 	long := strings.Repeat("a", 100_000)
@@ -168,6 +170,7 @@ func TestLongKeyCountsAsManyWatches(t *testing.T) {
 
 // All clients connect, sign in and call at once, as after a restart of their node.
 func TestStormOfReconnectsIsServed(t *testing.T) {
+	suite.SkipIfQuick(t)
 	l := newLimitedUser(t, kv.Share{})
 	var clients sync.WaitGroup
 	n := suite.Size(300, 2000)

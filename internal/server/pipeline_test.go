@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -44,6 +45,7 @@ func checkPipelined[Req, Resp any](
 }
 
 func TestKeepAlivesArePipelined(t *testing.T) {
+	suite.SkipIfQuick(t)
 	synctest.Test(t, func(t *testing.T) {
 		for i, conn := range startDistant(t, "quorum", 1).conns[:2] {
 			client := pb.NewLeaseClient(conn)

@@ -9,9 +9,11 @@ import (
 
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func TestLongPreparationIsAlive(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -80,6 +81,7 @@ func testRestoresNeverGoBack(t *testing.T) {
 }
 
 func TestStandbyKeepsItsKeysFromAnotherHistory(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for name, replace := range map[string]func(a *cluster, file []byte){
 		"empty": func(a *cluster, _ []byte) {

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/trips"
 )
 
@@ -34,6 +35,7 @@ var tripsMax = map[string]map[string][2]int{
 func tripsIn(d time.Duration) int { return int(d.Round(roundTrip) / roundTrip) }
 
 func TestRoundTrips(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for _, mode := range []string{"quorum", "lease"} {
 		t.Run(mode, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

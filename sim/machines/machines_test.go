@@ -1,17 +1,25 @@
 package machines
 
 import (
+	"cmp"
 	"flag"
 	"slices"
 	"strings"
 	"testing"
 	"testing/cryptotest"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var (
 	firstFlag = flag.Uint64("first", 1, "the first seed")
-	seedsFlag = flag.Uint64("seeds", 60, "how many seeds; with 1, the story is printed")
+	seedsFlag = flag.Uint64("seeds", 0, "how many seeds; with 1, the story is printed")
 )
+
+// many seeds have to reach all that a test wants.
+const many = 60
+
+func seeds() uint64 { return cmp.Or(*seedsFlag, suite.Size[uint64](15, many)) }
 
 func run(t *testing.T, seed uint64) Result {
 	cryptotest.SetGlobalRandom(t, seed)
@@ -20,7 +28,7 @@ func run(t *testing.T, seed uint64) Result {
 
 func TestSeeds(t *testing.T) {
 	reached := map[string]int{}
-	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
+	for seed := *firstFlag; seed < *firstFlag+seeds(); seed++ {
 		r := run(t, seed)
 		if *seedsFlag == 1 {
 			t.Log("\n" + strings.Join(r.Story, "\n"))
@@ -39,7 +47,7 @@ func TestSeeds(t *testing.T) {
 		wanted = append(wanted, p.name)
 	}
 	for _, name := range wanted {
-		if reached[name] == 0 && *seedsFlag >= 60 {
+		if reached[name] == 0 && seeds() >= many {
 			t.Errorf("no seed reaches %q", name)
 		}
 	}
@@ -47,7 +55,7 @@ func TestSeeds(t *testing.T) {
 
 func TestTakeoverSeeds(t *testing.T) {
 	reached := map[string]int{}
-	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
+	for seed := *firstFlag; seed < *firstFlag+seeds(); seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		r := RunTakeover(seed)
 		if r.Err != nil {
@@ -59,7 +67,7 @@ func TestTakeoverSeeds(t *testing.T) {
 	}
 	t.Log(reached)
 	for _, name := range []string{"a majority takes over", "etcd goes on", "damage is outvoted"} {
-		if reached[name] == 0 && *seedsFlag >= 60 {
+		if reached[name] == 0 && seeds() >= many {
 			t.Errorf("no seed reaches %q", name)
 		}
 	}

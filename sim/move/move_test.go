@@ -46,7 +46,7 @@ func TestStartOver(t *testing.T) { runSeeds(t, RunStartOver) }
 func TestRaise(t *testing.T) { runSeeds(t, RunRaise) }
 
 func TestTrouble(t *testing.T) {
-	for seed := range suite.Size[uint64](3, 12) {
+	for seed := range suite.Size[uint64](1, 12) {
 		if r := run(t, RunTrouble, seed); r.Err != nil {
 			t.Errorf("%v\n%s", r.Err, strings.Join(r.Story, "\n"))
 		}
@@ -68,7 +68,7 @@ func TestHosting(t *testing.T) {
 // runSeeds runs seeds, of which some have to reach what is wanted.
 func runSeeds(t *testing.T, simulation func(uint64) Result, wanted ...string) {
 	const many = 60
-	seeds, reached := cmp.Or(*seedsFlag, suite.Size[uint64](6, many)), map[string]int{}
+	seeds, reached := cmp.Or(*seedsFlag, suite.Size[uint64](3, many)), map[string]int{}
 	for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 		r := run(t, simulation, seed)
 		if seeds == 1 {

@@ -55,6 +55,7 @@ func pausedNode(t *testing.T, store kv.Store, after int) (endpoints string, resu
 // A range that was deleted and filled again keeps its keys when a paused node resumes. If that
 // pauses only when it has the deletion, the command warns of it.
 func TestDelLeavesNothingAtPausedNode(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for after := range 2 {
 		store := kvfake.New()

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // scriptedRenewals answers renewals with one error after the other, and then with the last one.
@@ -34,6 +35,7 @@ func (s *scriptedRenewals) LeaseKeepAlive(_ context.Context, id kv.LeaseID) (kv.
 }
 
 func TestFirstRenewalIsRetried(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	gone := kv.ErrLeaseNotFound
 	for name, test := range map[string]struct {
@@ -63,6 +65,7 @@ func TestFirstRenewalIsRetried(t *testing.T) {
 
 // A node that hangs must not cost the lease, however long the timeout is.
 func TestRenewalLeavesHangingNode(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	store := &scriptedRenewals{Store: kvfake.New(), answers: []error{nil, kv.ErrLeaseNotFound}}
 	api := httpapi.New(store, httpapi.Options{})

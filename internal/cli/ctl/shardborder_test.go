@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // scriptedSplits answers requests for a split with one error after the other, and then with the
@@ -34,6 +35,7 @@ func (s *scriptedSplits) SplitShard(context.Context, []byte) (kv.ShardChange, er
 }
 
 func TestSplitWaits(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	busy := kv.Because(kv.ErrConflict, "shard 1 is being merged; try again later")
 	slow := kv.Because(kv.ErrTimeout, "the shard is not split yet")
@@ -146,6 +148,7 @@ func (s *scriptedMerges) Statuses(ctx context.Context) ([]kv.StatusAnswer, error
 
 // A merge that may be called off is not asked for again.
 func TestMergeIsNotPlannedAgain(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	var running sync.WaitGroup // most cases wait for oldMapMax
 	defer running.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // viewWith returns a cluster of n1 and n2 with the system shard and one other, which are on
@@ -136,6 +137,7 @@ func moveAndWait(
 }
 
 func TestMoveWaits(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	busy := kv.Because(kv.ErrConflict, "n2 gets another copy")
 	moved, removed := viewWith(2, 2), viewWith(2, 1)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // pass lets the planner look every ten seconds, and returns how many moves it made.
@@ -87,6 +88,7 @@ func TestOneEndpointDoesNotGatherLeaders(t *testing.T) {
 
 // Wherever the clients ask, the moves end.
 func TestFollowingClientsComesToRest(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes := 3 + rng.IntN(5)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // loadedWorld is a random cluster whose load a test changes.
@@ -75,6 +76,7 @@ func (w *loadedWorld) mustNotReturn(moves []Move) {
 
 // No copy moves once the load has ended, however long it has lasted.
 func TestEndedLoadMovesNothing(t *testing.T) {
+	suite.SkipIfQuick(t)
 	eachLoadedWorld(t, func(w *loadedWorld) {
 		w.shiftLoad()
 		w.run(10 * time.Second << w.rng.IntN(7))
@@ -87,6 +89,7 @@ func TestEndedLoadMovesNothing(t *testing.T) {
 
 // No copy returns while a load comes, stays, and slowly goes.
 func TestFadingLoadReturnsNoCopy(t *testing.T) {
+	suite.SkipIfQuick(t)
 	eachLoadedWorld(t, func(w *loadedWorld) {
 		w.shiftLoad()
 		moves := w.run(5 * time.Minute)
@@ -102,6 +105,7 @@ func TestFadingLoadReturnsNoCopy(t *testing.T) {
 
 // When the load goes to other shards, no copy returns until it does so again.
 func TestShiftingLoadReturnsNoCopy(t *testing.T) {
+	suite.SkipIfQuick(t)
 	eachLoadedWorld(t, func(w *loadedWorld) {
 		for range 3 {
 			w.shiftLoad()

@@ -214,6 +214,7 @@ func TestSplitsEndWhenNoNodeHasRoom(t *testing.T) {
 }
 
 func TestNoSplitThatWouldNotHelp(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, c := range map[string]struct {
 		change     func(w *saturable)
 		obstacle   health.Obstacle

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const (
@@ -54,6 +55,7 @@ func unevenWorld(t *testing.T, seed uint64) *world {
 // Nodes store about equally much, whatever the sizes of the shards. Small changes of
 // the sizes cause few moves, and no copy returns to an earlier node.
 func TestBytesAreSpread(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range uint64(20) {
 		w := unevenWorld(t, seed)
 		stored, average := w.stored(), w.averageStored()

@@ -53,6 +53,7 @@ func TestRobustness(t *testing.T) {
 // skipped. On a busy machine leaders look dead at times, and revisions that they were
 // about to use are lost.
 func TestRobustnessOfTheHealthy(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, shards := range robustShards {
 		t.Run(name, func(t *testing.T) {
 			if !suite.Long() && shards == 1 {

@@ -29,6 +29,15 @@ func SkipUnlessLong(t testing.TB) {
 	}
 }
 
+// SkipIfQuick leaves a test of a second or more out of the quick suite. Unlike a long test, it
+// still runs with -short, and so under the race detector.
+func SkipIfQuick(t testing.TB) {
+	t.Helper()
+	if !testing.Short() {
+		SkipUnlessLong(t)
+	}
+}
+
 // Size returns the value for the suite that runs, such as a number of seeds.
 func Size[T any](quick, long T) T {
 	if Long() {
