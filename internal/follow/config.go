@@ -43,7 +43,7 @@ type Config struct {
 	Host    Host
 	Cluster *Store
 	// Go runs the loops of a tenant in the background, with a context that ends when it is removed.
-	// With nil it can't follow.
+	// With nil it can't follow. A cluster with a Host needs Go to raise its revisions.
 	Go func(run func(context.Context))
 	// Copies has an element for each copy that runs on this node. Further ones wait while it is
 	// full. With nil none waits.

@@ -36,7 +36,7 @@
 //  7. A fence is raised only within the time of its promotion, once after a forced one, or on
 //     request. One that an operator has disarmed is reported.
 //  8. A follower gives up its keys for another history only after a command.
-//  9. A restored cluster serves no client until its revisions are raised.
+//  9. After a restore or a recovery, a tenant serves no client until its revisions are raised.
 //
 // Source: decisions 46, 56, 57, 68 and 69 (docs/decisions).
 package follow

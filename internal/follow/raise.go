@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -14,68 +16,162 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// isRaising reports whether the cluster is restored or recovered, and has yet to raise its
-// revisions. It serves no client then, in any tenant. It does not block.
+// isRaising reports whether the Store's tenant has to wait for the raise of revisions that follows
+// a restore or a recovery. It serves no client then. It does not block.
 func (s *Store) isRaising() bool {
-	return cmp.Or(s.cfg.Cluster, s).shardMap().Raising() != nil
+	tenant := kv.DefaultTenant
+	if s.tenant != nil {
+		tenant = s.tenant.Shard()
+	}
+	return cmp.Or(s.cfg.Cluster, s).shardMap().Raising().Holds(tenant)
 }
 
-// raiseRevisions is the step of the system shard's leader while isRaising holds. It records the
-// first revisions before it uses them, so a second leader, or a deposed one, repeats the same.
+// keepRaising lets the system shard's leader raise revisions until no tenant waits. It runs beside
+// the cluster's other steps, since a tenant may stay down for long.
+func (s *Store) keepRaising(ctx context.Context) {
+	for s.shardMap().Raising() != nil && ctx.Err() == nil {
+		var err error
+		if s.leads() {
+			err = s.raiseRevisions(ctx)
+		}
+		if ctx.Err() == nil {
+			s.report(taskRaise, err)
+		}
+		s.cfg.Runtime.Sleep(ctx, stepPause)
+	}
+	s.report(taskRaise, nil)
+}
+
+// raiseRevisions asks each waiting tenant for its revision once. It raises those that have answered
+// in batches, one for each pollPause, so that a tenant that is down does not hold up the others.
 func (s *Store) raiseRevisions(ctx context.Context) error {
-	if err := s.chooseRevisions(ctx); err != nil {
-		return err
-	}
-	if err := s.cfg.Host.RefreshMap(ctx); err != nil {
-		return err
-	}
-	raise := s.shardMap().Raising()
-	if raise == nil || raise.To == nil {
+	m := s.shardMap()
+	raise, tenants := m.Raising(), m.Unraised()
+	if raise == nil {
 		return nil
 	}
-	err := s.eachRaised(ctx, raise, func(tenant kv.ShardID, t *Store) (err error) {
-		switch to := raise.To[tenant]; {
-		case to == 0:
-		case raise.Recovered:
-			_, err = t.Node.BumpRevision(ctx, to)
-		default:
-			err = kv.SkipTo(ctx, t.Node, to)
+	if !raise.Recovered && s.revisionOfTime() == 0 {
+		return errNoTime
+	}
+	now, _ := s.cfg.Time()
+	var mu sync.Mutex
+	var allAsked atomic.Bool
+	var unread, unraised error
+	chosen := map[kv.ShardID]kv.Revision{}
+	choose := func(tenant kv.ShardID) error {
+		var first kv.Revision
+		err := s.inRaised(ctx, raise, tenant, func(t *Store) error {
+			head, err := t.Node.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
+			first = firstRevision(raise, head.Revision, now)
+			return err
+		})
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			chosen[tenant] = first
 		}
 		return err
-	})
-	if err != nil {
-		return err
 	}
-	s.cfg.Log.Info("raised the revisions above those of the old cluster", event.Repair,
-		"revision", int64(raise.To[kv.DefaultTenant]))
-	return s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return m.FinishRaise(), nil
+	s.cfg.Runtime.Parallel(func() {
+		_, unread = s.tryEach(tenants, choose)
+		allAsked.Store(true)
+	}, func() {
+		for isLast := false; !isLast && ctx.Err() == nil; {
+			for i := 0; i < int(pollPause/holdStep) && !allAsked.Load(); i++ {
+				s.cfg.Runtime.Sleep(ctx, holdStep)
+			}
+			isLast = allAsked.Load()
+			mu.Lock()
+			batch := chosen
+			chosen = map[kv.ShardID]kv.Revision{}
+			mu.Unlock()
+			if err := s.raiseBatch(ctx, batch); err != nil {
+				unraised = err
+			}
+		}
 	})
+	return cmp.Or(unraised, unread)
 }
 
-// eachRaised calls do, perhaps in parallel, for each tenant whose revisions a raise concerns. After
-// a recovery, that leaves out the shards of unfinished jobs, and all that assign no revisions.
-func (s *Store) eachRaised(
-	ctx context.Context, raise *placement.Raise, do func(kv.ShardID, *Store) error,
-) error {
-	tenants := []kv.ShardID{kv.DefaultTenant}
-	for _, shard := range s.tenantsWith(func(t *placement.Tenant) bool {
-		return !t.Lost && (!raise.Recovered || isNoJob(t))
-	}) {
-		tenants = append(tenants, shard.ID)
+// raiseBatch raises some tenants, and lets them serve. It records their first revisions before it
+// uses them, so a second leader, or a deposed one, repeats the same.
+func (s *Store) raiseBatch(ctx context.Context, chosen map[kv.ShardID]kv.Revision) error {
+	if len(chosen) == 0 {
+		return nil
 	}
-	return s.each(len(tenants), func(i int) error {
-		t, err := s.cfg.Host.Follower(ctx, tenants[i])
-		if err != nil {
+	err := s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		return m.ChooseRaise(chosen), nil
+	})
+	if err == nil {
+		err = s.cfg.Host.RefreshMap(ctx)
+	}
+	raise := s.shardMap().Raising()
+	if err != nil || raise == nil {
+		return err
+	}
+	raised, err := s.tryEach(slices.Sorted(maps.Keys(chosen)), func(tenant kv.ShardID) error {
+		return s.inRaised(ctx, raise, tenant, func(t *Store) (err error) {
+			switch to := raise.To[tenant]; {
+			case to == 0: // the tenant needs no raise, or another leader has finished it
+			case raise.Recovered:
+				_, err = t.Node.BumpRevision(ctx, to)
+			default:
+				err = kv.SkipTo(ctx, t.Node, to)
+			}
 			return err
+		})
+	})
+	if len(raised) == 0 {
+		return err
+	}
+	if raised[0] == kv.DefaultTenant {
+		s.cfg.Log.Info("raised the revisions above those of the old cluster", event.Repair,
+			"revision", int64(raise.To[kv.DefaultTenant]))
+	}
+	return errors.Join(err, s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		return m.FinishRaise(raised), nil
+	}))
+}
+
+// tryEach calls do for all tenants, perhaps in parallel. It returns those for which do has
+// succeeded, and one of the errors.
+func (s *Store) tryEach(
+	tenants []kv.ShardID, do func(kv.ShardID) error,
+) (done []kv.ShardID, _ error) {
+	errs := make([]error, len(tenants))
+	_ = s.each(len(tenants), func(i int) error {
+		errs[i] = do(tenants[i])
+		return nil
+	})
+	for i, tenant := range tenants {
+		if errs[i] == nil {
+			done = append(done, tenant)
 		}
+	}
+	return done, cmp.Or(errs...)
+}
+
+// inRaised calls do with a tenant's Store, unless the tenant is deleted or lost. After a recovery
+// it also leaves out the shards of unfinished jobs, and all that assign no revisions.
+func (s *Store) inRaised(
+	ctx context.Context, raise *placement.Raise, tenant kv.ShardID, do func(*Store) error,
+) error {
+	ifAssigning := func(t *Store) error {
 		if raise.Recovered {
 			if r, err := t.read(ctx); err != nil || r.Mode != wire.ModePrimary {
 				return err
 			}
 		}
-		return do(tenants[i], t)
-	})
+		return do(t)
+	}
+	if tenant == kv.DefaultTenant {
+		return ifAssigning(s)
+	}
+	shard := s.shardMap().Shard(tenant)
+	if shard == nil || shard.Tenant.Lost || raise.Recovered && !isNoJob(shard.Tenant) {
+		return nil
+	}
+	return s.inTenant(ctx, shard, ifAssigning)
 }
 
 // firstRevision returns the revision to which a raise takes a store that is at head.
@@ -102,31 +198,4 @@ func (s *Store) revisionOfTime() kv.Revision {
 		return floor
 	}
 	return 0
-}
-
-// chooseRevisions records the first revision of each tenant, unless the map has them.
-func (s *Store) chooseRevisions(ctx context.Context) error {
-	raise := s.shardMap().Raising()
-	if raise == nil || raise.To != nil {
-		return nil
-	}
-	if !raise.Recovered && s.revisionOfTime() == 0 {
-		return errNoTime
-	}
-	now, _ := s.cfg.Time()
-	var mu sync.Mutex
-	to := map[kv.ShardID]kv.Revision{}
-	err := s.eachRaised(ctx, raise, func(tenant kv.ShardID, t *Store) error {
-		head, err := t.Node.Range(ctx, kv.RangeRequest{Limit: 1, KeysOnly: true})
-		mu.Lock()
-		defer mu.Unlock()
-		to[tenant] = firstRevision(raise, head.Revision, now)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("read the revisions: %w", err)
-	}
-	return s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return m.ChooseRaise(to), nil
-	})
 }

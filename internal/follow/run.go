@@ -85,12 +85,16 @@ type driver struct {
 }
 
 func (s *Store) drive(ctx context.Context) {
-	d := driver{Store: s}
+	d, raises := driver{Store: s}, false
 	for pause := time.Duration(0); s.cfg.Runtime.Sleep(ctx, pause); {
 		r, err := s.refresh(ctx)
 		if err == nil && s.isIdle(r) {
 			s.progress.update(func() { s.progress.problems = [tasks]string{} })
 			return
+		}
+		if s.tenant == nil && !raises && s.shardMap().Raising() != nil {
+			raises = true
+			s.cfg.Go(s.keepRaising)
 		}
 		if err == nil && s.leads() {
 			err = d.step(ctx, r)
@@ -107,8 +111,7 @@ func (s *Store) drive(ctx context.Context) {
 
 func (d *driver) step(ctx context.Context, r *record) (err error) {
 	switch {
-	case d.tenant == nil && d.isRaising():
-		err = d.raiseRevisions(ctx)
+	case d.tenant == nil && d.isRaising(): // see keepRaising
 	case d.isBehindCluster(r):
 		_, err = d.align(ctx)
 	case r.Mode == wire.ModePrimary && r.Epoch > d.pushed:

@@ -29,6 +29,8 @@ const (
 	taskTenants
 	// taskReconnect tries a new connection to the source, on every node.
 	taskReconnect
+	// taskRaise raises the revisions after a restore or a recovery.
+	taskRaise
 	tasks
 )
 
@@ -236,7 +238,7 @@ func (s *Store) CompleteStatus(st *kv.Status) {
 	switch f := st.Follow; {
 	case s.isRaising():
 		st.Waiting = "its revisions to be raised after the restore or recovery"
-		if problem := own.Problems[taskReplay]; problem != "" {
+		if problem := own.Problems[taskRaise]; problem != "" {
 			st.Waiting += ": " + problem
 		}
 	case isUnread:

@@ -114,7 +114,8 @@ func (s *Store) rangeLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 			s.forwarded.last.Forget(written)
 		}
 	}
-	if mode, epoch := s.Mode(); mode == wire.ModeCopying || epoch == 0 && s.isNew(mode, epoch) {
+	mode, epoch := s.Mode()
+	if mode == wire.ModeCopying || epoch == 0 && s.isNew(mode, epoch) || s.isRaising() {
 		return kv.RangeResponse{}, s.errCopying()
 	}
 	return resp, err

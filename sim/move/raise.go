@@ -17,6 +17,7 @@ import (
 //  1. No node that has this map serves a tenant below the revision of the time.
 //  2. Each tenant keeps its keys, and is compacted only after a restore.
 //  3. No second leader compacts what clients have written after the raise.
+//  4. After a recovery, a tenant that is down holds up no other.
 func RunRaise(seed uint64) Result { return simulate(seed, (*world).raise) }
 
 func (w *world) raise() {
@@ -29,10 +30,16 @@ func (w *world) raise() {
 		s.eventually("a key of the backup", func(p *process) error { return r.put(p, name) })
 	}
 	recovered := w.oneIn(2)
+	if recovered && w.oneIn(2) {
+		s.down = "second"
+	}
 	s.askForRaise(recovered)
 	w.spawn(nil, w.strikeNowAndThen)
 	first := map[string]kv.Revision{}
 	for _, name := range tenants {
+		if name == s.down { // the others have served without it
+			s.down = ""
+		}
 		keys, at := s.keysOf(name)
 		first[name] = at
 		if len(keys) == 0 || at < kv.RevisionOfTime(asToday(time.Unix(0, 0))) {

@@ -32,6 +32,8 @@ type side struct {
 	*hostingRun
 	// saved has the keys that follow.Config.Save has got from tenants.
 	saved map[string]bool
+	// down names a tenant that no node reaches.
+	down string
 }
 
 type standbyRun struct {
@@ -45,7 +47,7 @@ type standbyRun struct {
 var writtenTenants = []string{"first", "second"}
 
 func (w *world) foundSide(name string, source *cluster) *side {
-	s := &side{&hostingRun{w: w, hosts: make([]*host, 4)}, map[string]bool{}}
+	s := &side{hostingRun: &hostingRun{w: w, hosts: make([]*host, 4)}, saved: map[string]bool{}}
 	s.served, s.given = map[kv.ShardID]bool{}, map[kv.ShardID]bool{}
 	s.cluster = &cluster{
 		w: w, name: name, id: kv.ClusterID(w.Random()), source: source, started: s.startHost,

@@ -30,6 +30,7 @@ func (s *side) configure(p *process, cfg *follow.Config) {
 		byShard: map[kv.ShardID]*process{}, last: new(placement.Map),
 	}
 	cfg.Host = p.tenants
+	cfg.Go = func(run func(context.Context)) { s.w.spawn(p, func() { run(s.w.ctx) }) }
 	cfg.Layout = func() follow.Layout {
 		hasTenants := len(p.tenants.ShardMap().Tenants) > 0
 		return follow.Layout{HasTenants: hasTenants, Founding: s.founding()}
@@ -83,6 +84,9 @@ func (h *tenantsHost) Follower(_ context.Context, id kv.ShardID) (*follow.Store,
 		return h.store, nil
 	case s.Tenant.Lost:
 		return nil, kv.ErrTenantLost
+	case s.Tenant.Name == h.side.down:
+		h.w.sleep(requestTimeout)
+		return nil, kv.ErrTimeout
 	}
 	return h.of(id).store, nil
 }

@@ -2,6 +2,8 @@ package placement
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -26,12 +28,40 @@ type Raise struct {
 	// which that plan was made.
 	Recovered bool        `json:",omitempty"`
 	Planned   kv.Revision `json:",omitempty"`
-	// To has the first revision of each tenant, the default one too. It is nil until a node has
-	// chosen them, and no revision is raised before that.
+	// To has the tenants that still wait, the default one too, each with its first revision or
+	// Unchosen. It is nil until a node has chosen any, and all tenants wait then.
 	To map[kv.ShardID]kv.Revision `json:",omitzero"`
 }
 
-// Raising returns the raise that is not finished, or nil. Until then no client is served.
+// Unchosen stands in Raise.To for a first revision that no node has chosen yet.
+const Unchosen kv.Revision = -1
+
+// Holds reports whether a tenant must not serve yet. After a recovery, whose survivors may be down,
+// a tenant waits only for its own raise. r may be nil.
+func (r *Raise) Holds(tenant kv.ShardID) bool {
+	if r == nil {
+		return false
+	}
+	_, waits := r.To[tenant]
+	return waits || r.To == nil || !r.Recovered
+}
+
+// Unraised returns the tenants whose revisions are not raised yet, the default one first.
+func (m *Map) Unraised() []kv.ShardID {
+	switch raise := m.Raising(); {
+	case raise == nil:
+		return nil
+	case raise.To != nil:
+		return slices.Sorted(maps.Keys(raise.To))
+	}
+	all := []kv.ShardID{kv.DefaultTenant}
+	for _, shard := range m.Tenants {
+		all = append(all, shard.ID)
+	}
+	return all
+}
+
+// Raising returns the raise that is not finished, or nil.
 func (m *Map) Raising() *Raise {
 	if r := m.System.Restored; r != nil {
 		return r.Raise
@@ -46,19 +76,27 @@ func (m *Map) AskForRaise(planned kv.Revision) {
 	}
 }
 
-// ChooseRaise returns the map with the first revisions, unless it has some already. The gaps of a
-// recovery grow up to them, since clients may have seen those of another run of the same plan.
+// ChooseRaise returns the map with first revisions for the waiting tenants that have none. The gaps
+// of a recovery grow up to them, since clients may have seen those of another run of the same plan.
 func (m *Map) ChooseRaise(to map[kv.ShardID]kv.Revision) Map {
-	if m.Raising() == nil || m.Raising().To != nil {
+	if m.Raising() == nil {
 		return *m
 	}
 	next, raise := m.next(), *m.Raising()
-	raise.To = to
+	raise.To = map[kv.ShardID]kv.Revision{}
+	for _, tenant := range m.Unraised() {
+		raise.To[tenant] = Unchosen
+		if first, ok := m.Raising().To[tenant]; ok && first != Unchosen {
+			raise.To[tenant] = first
+		} else if first, ok := to[tenant]; ok {
+			raise.To[tenant] = first
+		}
+	}
 	next.setRaise(&raise)
 	if raise.Recovered {
-		next.System.Gap.extendTo(to[kv.DefaultTenant])
+		next.System.Gap.extendTo(raise.To[kv.DefaultTenant])
 		for i := range next.Tenants {
-			next.Tenants[i].Gap.extendTo(to[next.Tenants[i].ID])
+			next.Tenants[i].Gap.extendTo(raise.To[next.Tenants[i].ID])
 		}
 	}
 	return next
@@ -70,12 +108,20 @@ func (g *Gap) extendTo(until kv.Revision) {
 	}
 }
 
-// FinishRaise returns the map with which a restored cluster serves.
-func (m *Map) FinishRaise() Map {
-	if m.Raising() == nil {
+// FinishRaise returns the map in which some tenants wait no longer. The raise ends with the last.
+func (m *Map) FinishRaise(tenants []kv.ShardID) Map {
+	if m.Raising() == nil || m.Raising().To == nil {
 		return *m
 	}
-	next := m.next()
+	next, raise := m.next(), *m.Raising()
+	raise.To = maps.Clone(raise.To)
+	for _, tenant := range tenants {
+		delete(raise.To, tenant)
+	}
+	if len(raise.To) > 0 {
+		next.setRaise(&raise)
+		return next
+	}
 	next.setRaise(nil)
 	if m.Raising().Recovered && *next.System.Restored == (Restored{}) {
 		next.System.Restored = nil
