@@ -48,6 +48,27 @@ func (s *Store) setHistory(next *record, h kv.History) {
 	next.History, next.Recoveries = h, recovery.Count(s.shardMap())
 }
 
+// gap returns the revisions that the last recovery has skipped in the Store's tenant.
+func (s *Store) gap() placement.Gap {
+	m := cmp.Or(s.cfg.Cluster, s).shardMap()
+	if s.tenant != nil {
+		m = m.Of(s.tenant.Shard())
+	}
+	return m.System.Gap
+}
+
+// lastReplayed returns the source's revision whose keys a standby has when its own is at. The two
+// differ from a recovery of the standby until its next copy.
+func (s *Store) lastReplayed(at kv.Revision) kv.Revision {
+	if gap := s.gap(); gap.Until != 0 && at == gap.Until {
+		return max(gap.After, kv.FirstRevision)
+	}
+	return at
+}
+
+// errSkipped means that the source has all keys of a standby, which can't replay after its gap.
+var errSkipped = errors.New("a recovery has raised the revision here above the source's")
+
 // errDiverged means that the source has another history than this cluster.
 var errDiverged = errors.New("the source was restored or replaced")
 
@@ -148,7 +169,7 @@ func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
 		switch {
 		case err != nil:
 			return err
-		case own.Revision != s.position:
+		case s.lastReplayed(own.Revision) != s.position:
 			return errSuperseded
 		case len(own.KVs) == 0 || !leadsTo(own.KVs[0], theirs, s.position):
 			return diverged("it had other keys at revision %d", int64(s.position))

@@ -61,11 +61,7 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 func (s *Store) mayLeadTo(r *record, rev kv.Revision) bool {
 	last := r.Last
 	if r.Loss != nil && r.Loss.Recovered {
-		m := cmp.Or(s.cfg.Cluster, s).shardMap()
-		if s.tenant != nil {
-			m = m.Of(s.tenant.Shard())
-		}
-		last -= cmp.Or(m.System.Gap.Skipped, recovery.RevisionsSkipped) // 0.4.0 records no gap
+		last -= cmp.Or(s.gap().Skipped, recovery.RevisionsSkipped) // 0.4.0 records no gap
 	}
 	return last <= rev && rev < last+ForcedBump/2
 }

@@ -22,8 +22,8 @@ const (
 // errCopying is not held: the caller's rights were checked before the source's users arrived.
 func (s *Store) errCopying() error {
 	if s.isRaising() {
-		return kv.Because(kv.ErrNotReady, "the cluster is raising its revisions after a restore "+
-			"or a recovery; see miruvor status")
+		return kv.Because(kv.ErrNotReady, "the %s is raising its revisions after a restore "+
+			"or a recovery; see miruvor status", s.noun())
 	}
 	if own, _ := s.Facts(); own.Problems[taskBegin] != "" {
 		return kv.Because(kv.ErrNotReady, "%v", errUnanswered)
@@ -177,7 +177,8 @@ func (l link) catchUp(ctx context.Context, at kv.Revision) (kv.Revision, error) 
 		return 0, err
 	}
 	position, err := l.store.await(ctx, head)
-	if err == nil && position < head { // the shard does not replay yet, or no longer
+	// The shard does not replay yet, or no longer, or a recovery has skipped its revisions.
+	if err == nil && (position < head || l.store.lastReplayed(position) != position) {
 		err = kv.Because(kv.ErrNoLeader, "revision %d of the source has not arrived", int64(head))
 	}
 	return head, err

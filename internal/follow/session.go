@@ -80,7 +80,8 @@ func (s *session) run(ctx context.Context, head Head) error {
 	if err == nil {
 		err = s.follow(ctx)
 	}
-	for errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) {
+	for errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) ||
+		errors.Is(err, errSkipped) {
 		if err := s.startOver(ctx, err); err != nil {
 			return err
 		}
@@ -147,20 +148,27 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 
 // resume takes over, if the source still has the history that is here. It compares all keys if
 // the source has another ID than before or has differed, and else their number and the first ones.
+// A recovered standby compares all keys too, as of before its gap, and then returns errSkipped.
 func (s *session) resume(ctx context.Context, head Head) (err error) {
-	if s.position, err = s.push(ctx, s.link.record); err != nil {
+	own, err := s.push(ctx, s.link.record)
+	if err != nil {
 		return err
 	}
+	s.position = s.lastReplayed(own)
+	isSkipped := s.position != own
 	if own := s.link.record.History; own.Differs(s.history) {
 		return diverged("it has the history %v, and this %s has %v", s.history.ID, s.noun(), own.ID)
 	}
 	if s.link.record.LacksTenant {
 		return errLacksTenant
 	}
-	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
+	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs && !isSkipped
 	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
 		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))
+	}
+	if err == nil && isSkipped {
+		err = errSkipped
 	}
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -81,4 +82,69 @@ func testPlanForClustersThatTakeNoWrites(t *testing.T) {
 	if got := a.start().list(0); len(got.KVs) != 1 {
 		t.Errorf("it has %v", got.KVs)
 	}
+}
+
+func TestRecoveredStandbyGoesOn(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"idle", "written", "compacted"} {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := newTenantHost(t, "a")
+			a.root.put("kept")
+			a.create("shop", kvjson.TenantChange{}).put("kept")
+			b, count := a.standBy(newCluster(t, "b")), 1
+			b.awaitKeys("shop", "", count)
+			must(0, repair.ApplyPlan(b.config.Dir, b.plan()))
+			for _, user := range []string{"root", "shop"} {
+				if client := a.as(user, ""); name != "idle" {
+					count = 3
+					if last := client.put("new", "newer"); name == "compacted" {
+						must(client.Compact(t.Context(), last))
+					}
+				}
+			}
+			b.spawn()
+			for _, user := range []string{"root", "shop"} {
+				b.awaitKeys(user, "", count)
+				a.as(user, "").put("last")
+				b.awaitKeys(user, "", count+1)
+			}
+			b.awaitPromotable()
+		})
+	}
+}
+
+func TestRecoveredStandbyKeepsItsKeysFromRollback(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string][]string{"behind": nil, "ahead": {"1", "2", "3"}} {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := newCluster(t, "a").start()
+			a.put("a")
+			old := a.copyDir()
+			b := newCluster(t, "b").follows(a).start()
+			b.put("kept")
+			b.list(0)
+			must(0, repair.ApplyPlan(b.config.Dir, b.plan()))
+			a.restartIn(old)
+			a.put(later...)
+			b.start().startOver("restored or replaced")
+		})
+	}
+}
+
+func TestRecoveredStandbyKeepsTenantFromRollback(t *testing.T) {
+	virtual.Test(t, testRecoveredStandbyKeepsTenantFromRollback)
+}
+
+func testRecoveredStandbyKeepsTenantFromRollback(t *testing.T) {
+	a := newTenantHost(t, "a")
+	a.create("old", kvjson.TenantChange{})
+	old := a.copyDir()
+	a.create("shop", kvjson.TenantChange{}).put("kept")
+	b := a.standBy(newCluster(t, "b"))
+	b.awaitKeys("shop", "", 1)
+	must(0, repair.ApplyPlan(b.config.Dir, b.plan()))
+	a.restartIn(old)
+	b.start().awaitProblem("lacks a tenant")
+	b.root.promote(follow.Request{Force: true})
+	b.awaitKeys("shop", "", 1)
 }
