@@ -128,9 +128,10 @@ func (s *Store) raiseBatch(ctx context.Context, chosen map[kv.ShardID]kv.Revisio
 		s.cfg.Log.Info("raised the revisions above those of the old cluster", event.Repair,
 			"revision", int64(raise.To[kv.DefaultTenant]))
 	}
-	return errors.Join(err, s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	unfinished := s.cfg.Host.ChangeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		return m.FinishRaise(raised), nil
-	}))
+	})
+	return errors.Join(err, unfinished)
 }
 
 // tryEach calls do for all tenants, perhaps in parallel. It returns those for which do has

@@ -89,7 +89,9 @@ func (s *Store) report(t task, err error) {
 	if errors.Is(err, kv.ErrNoLeader) {
 		s.loseContact()
 	}
-	if due {
+	if due && t == taskRaise {
+		s.cfg.Log.Warn("revisions are not raised yet", "error", err)
+	} else if due {
 		s.cfg.Log.Warn("following is interrupted", "error", err)
 	}
 }
