@@ -117,9 +117,10 @@ func (own *Sample) Conflict(
 	return "", nil
 }
 
-// compareKeys compares the number of keys at the position, and all of them or the first ones.
-func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
-	var found Comparison
+// compareKeys compares the keys here at own with the source's at the position: their number, and
+// all of them or the first ones.
+func (s *session) compareKeys(ctx context.Context, own kv.Revision, all bool) (err error) {
+	found := Comparison{ownAt: own}
 	for start, more := []byte(nil), true; more && err == nil; more = all && start != nil {
 		if start, err = found.addPage(ctx, s.link, start, s.position); found.Different > 0 {
 			return diverged("its keys differ at revision %d", int64(s.position))
@@ -136,7 +137,7 @@ func (s *session) checkResponse(ctx context.Context, resp *kv.WatchResponse) err
 		s.unconfirmed = false
 	case s.unconfirmed && resp.Revision > s.position:
 		s.unconfirmed = false
-		return s.compareKeys(ctx, true)
+		return s.compareKeys(ctx, s.position, true)
 	}
 	return nil
 }

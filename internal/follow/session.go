@@ -163,7 +163,7 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 		return errLacksTenant
 	}
 	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs && !isSkipped
-	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
+	if err = s.compareKeys(ctx, own, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
 		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))
 	}

@@ -131,6 +131,42 @@ func TestRecoveredStandbyKeepsItsKeysFromRollback(t *testing.T) {
 	}
 }
 
+// After a crash, the last revisions that a standby has replayed are only in its log.
+func TestCrashedStandbyIsRecovered(t *testing.T) {
+	t.Parallel()
+	for name, isRolledBack := range map[string]bool{"sound source": false, "rollback": true} {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := newCluster(t, "a").start()
+			a.put("a")
+			old := a.copyDir()
+			b := newCluster(t, "b").follows(a).start()
+			b.put("kept")
+			b.list(0)
+			crashed := t.TempDir()
+			virtual.Wait(time.Second)
+			must(0, os.CopyFS(crashed, os.DirFS(b.config.Dir)))
+			b.stop()
+			b.config.Dir = crashed
+			reports := []*recovery.Report{must(repair.ReadReport(crashed))}
+			plan := must(recovery.NewPlan(reports, nil, kv.RevisionOfTime(time.Now())))
+			if want := a.list(0).Revision; plan.Map.System.Gap.After != want {
+				t.Errorf("the gap is %+v, want it after %v", plan.Map.System.Gap, want)
+			}
+			must(0, repair.ApplyPlan(crashed, plan))
+			if isRolledBack {
+				a.restartIn(old)
+				b.start().startOver("restored or replaced")
+				return
+			}
+			b.start()
+			virtual.Wait(15 * time.Second) // it starts over by itself
+			if got := b.list(0); len(got.KVs) != 2 {
+				t.Errorf("it has %v", got.KVs)
+			}
+		})
+	}
+}
+
 func TestRecoveredStandbyKeepsTenantFromRollback(t *testing.T) {
 	virtual.Test(t, testRecoveredStandbyKeepsTenantFromRollback)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -94,7 +95,15 @@ func LastRevision(e engine.Reader, g *raftlog.Group, shard kv.ShardID) (kv.Revis
 		last = max(last, lastOfBatch(rec.revision, rec.effect))
 		return err
 	}
+	replayed := func(_ uint64, body []byte) error {
+		_, req, err := decodeFollow(body)
+		if req.Op == wire.FollowReplay {
+			last = max(last, req.Through)
+		}
+		return err
+	}
 	err = errors.Join(
+		eachUnapplied(g, &st, kindFollow, replayed),
 		eachUnapplied(g, &st, kindEffects, func(_ uint64, body []byte) error {
 			effects, err := decodeEffects(body)
 			for _, eff := range effects {
