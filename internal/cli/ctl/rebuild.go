@@ -126,8 +126,11 @@ func (r *rebuildCommand) await(
 	defer cancel()
 	tick := time.NewTicker(askPause)
 	defer tick.Stop()
-	for {
+	for err := error(nil); ; {
 		answers := r.askAll(ctx)
+		if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+			return term.Ended(cmd.Context(), err) // the timeout has cut this round short
+		}
 		refusals := []error{survey.Usable(answers)}
 		if refusals[0] == nil {
 			refusals = refuse(survey.NewRebuild(owner, answers))
@@ -135,7 +138,7 @@ func (r *rebuildCommand) await(
 		for i, why := range refusals {
 			refusals[i] = fmt.Errorf("nothing was changed: %w", why)
 		}
-		err := errors.Join(refusals...)
+		err = errors.Join(refusals...)
 		if err == nil || ctx.Err() != nil {
 			return term.Ended(cmd.Context(), err)
 		}
