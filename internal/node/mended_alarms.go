@@ -29,8 +29,8 @@ const recheckPauseMax = 10 * time.Minute
 // comparison finds that all agree again, and those of removed nodes. It runs until the node
 // stops.
 //
-// A stored alarm does not say who has raised it. So this node acts only after it has seen replicas
-// differ, and leaves alone an alarm that an operator or a promotion has raised.
+// A stored alarm does not say who has raised it. So this node clears only those that were up while
+// it saw replicas differ, and never the fence of a promotion.
 func (n *Node) clearMendedAlarms() {
 	disputed := disputedAlarms{engine: n.engine}
 	err := disputed.load()
