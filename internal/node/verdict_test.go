@@ -45,7 +45,7 @@ func (c *testCluster) awaitEndOf(ended ...kv.FindingKind) {
 }
 
 // newLinkedTrio starts three nodes on the network in memory. It also returns the links between the
-// third node and each of the others.
+// third node and each of the others. The third leads no shard, or it would learn of changes first.
 func newLinkedTrio(t *testing.T, shards int) (*testCluster, *[2]virtual.Link) {
 	c := planCluster(t, 3, Cluster{Shards: shards}, Config{Durability: DurabilityOS})
 	toThird := new([2]virtual.Link)
@@ -61,10 +61,16 @@ func newLinkedTrio(t *testing.T, shards int) (*testCluster, *[2]virtual.Link) {
 			return virtual.Dial(ctx, address)
 		}
 	}
+	c.configs[2].AvoidLeading = true
 	for i := range c.nodes {
 		c.start(i)
 	}
 	c.awaitAll()
+	c.awaitThat("other leaders than the third node", func() bool {
+		return !slices.ContainsFunc(c.status(0).Shards, func(s kv.ShardStatus) bool {
+			return s.Leader == 0 || s.Leader == 3
+		})
+	})
 	return c, toThird
 }
 
