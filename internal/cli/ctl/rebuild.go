@@ -23,7 +23,8 @@ the same settings. It gets its data from them, and is ready when all of it is th
 
 Delete DIR.aside once the node is ready. If it was renamed by mistake, --undo DIR.aside
 takes it back, unless the others have replaced all that it has, or it is found to be an
-old copy or to have another history.`
+old copy or to have another history. Moving it back by hand skips these checks, and can
+lose data.`
 
 type rebuildCommand struct {
 	*Remote
