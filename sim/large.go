@@ -18,6 +18,9 @@ const (
 	largeValueBytes = 100 << 10
 	// fillKeysMax is how many keys a transaction fills, below the limit of operations.
 	fillKeysMax = 100
+	// calmClearedKeysMax is for large runs whose operations must be prompt. With one key to an
+	// entry, a range would be filled far faster than it is cleared, and stay locked.
+	calmClearedKeysMax = fillKeysMax / 5
 )
 
 // mayEnlarge gives some seeds long values, hundreds of keys and more workers. Their load is

@@ -271,7 +271,11 @@ func (c *cluster) bounds() replica.Bounds {
 	if c.driven != nil {
 		return c.driven.options.Bounds
 	}
-	return withRoomFor(c.cfg.Load.LongValue, c.cfg.Sizes.bounds())
+	b := withRoomFor(c.cfg.Load.LongValue, c.cfg.Sizes.bounds())
+	if c.calm && c.cfg.Load.LongValue > 0 {
+		b.ClearedKeysMax = calmClearedKeysMax
+	}
+	return b
 }
 
 func (s Sizes) bounds() replica.Bounds {
