@@ -80,6 +80,10 @@ func (v *Verdict) findDown(n *Node, reason string) {
 		v.report(health.NodeDown, n.ID,
 			"%s is down, and has no copies any more: other nodes have them", n.Name)
 		v.advise("Remove it with miruvor node remove, or start it again.")
+	case strings.HasPrefix(n.Reason, ErrOtherCluster.Error()): // a majority would serve beside it
+		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
+		v.advise("If it was recovered or restored there, stop the nodes of this cluster, and let " +
+			"them join it. Otherwise start it with its own settings and data directory.")
 	case v.Faults.Has(n.ID, health.NodeFailed) && len(needy) == 0: // which has the remedy
 		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
 	case v.Faults.Has(n.ID, health.LinkMTU): // which has the remedy too
@@ -102,10 +106,6 @@ func (v *Verdict) findDown(n *Node, reason string) {
 			"%s is down%s; other nodes take over its copies in %v", n.Name, reason,
 			roughly(n.LostIn))
 		v.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
-	case strings.HasPrefix(n.Reason, ErrOtherCluster.Error()):
-		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
-		v.advise("If it was recovered or restored there, stop the nodes of this cluster, and let " +
-			"them join it. Otherwise start it with its own settings and data directory.")
 	default:
 		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
 		v.advise("Start it. If it runs, look at its log, and at the network between " +
