@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/health"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -26,6 +28,9 @@ type patient struct {
 	mends []func()
 	// commands are those that an operator has begun, and that wait for a remedy.
 	commands sync.WaitGroup
+	backup   original
+	// stranger is a node of another cluster that runs in place of the third.
+	stranger *Node
 }
 
 // sickDisk is a disk of 10 GiB that fails on demand.
@@ -42,15 +47,21 @@ func (d *sickDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 func newPatient(t *testing.T) *patient {
-	base := Config{Durability: DurabilityOS, CompareInterval: time.Second}
-	p := &patient{testCluster: planCluster(t, 3, Cluster{}, base)}
-	t.Cleanup(p.mend) // or a node could not stop
+	p := &patient{testCluster: &testCluster{t: t}}
+	p.found(3, Cluster{}, DurabilityOS)
+	return p
+}
+
+// found gives the patient a new cluster.
+func (p *patient) found(size int, cl Cluster, durability Durability) {
+	base := Config{Durability: durability, CompareInterval: time.Second}
+	p.testCluster, p.disks = planCluster(p.t, size, cl, base), nil
+	p.t.Cleanup(p.mend) // or a node could not stop
 	for i := range p.nodes {
 		p.equip(i)
 		p.start(i)
 	}
 	p.awaitVerdict("a sound cluster", func(v *verdict.Verdict) bool { return v.Survives == 1 })
-	return p
 }
 
 // equip gives the next node its disk and its zone.
@@ -58,7 +69,32 @@ func (p *patient) equip(i int) {
 	disk := &sickDisk{FS: faultfs.New(vfs.Default, 1)}
 	disk.freeBytes.Store(ampleBytes)
 	p.disks = append(p.disks, disk)
-	p.configs[i].hooks.fs, p.configs[i].Zone = disk, p.configs[i].Name
+	p.configs[i].Zone, p.configs[i].AdvertiseClient = p.configs[i].Name, p.configs[i].Name+":2379"
+	if p.configs[i].Durability != DurabilityMemory {
+		p.configs[i].hooks.fs = disk
+	}
+}
+
+// awaitStatus is awaitVerdict for the command status, which asks at the nodes' addresses for
+// clients, and so also learns of the stranger.
+func (p *patient) awaitStatus(what string, passes func(*verdict.Verdict) bool) {
+	p.t.Helper()
+	p.await(what, func() error {
+		answers, err := p.nodes[0].Statuses(p.t.Context())
+		if err != nil {
+			return err
+		}
+		if p.stranger != nil && p.stranger == p.nodes[2] {
+			at := p.configs[2].AdvertiseClient
+			answers = append(answers, kv.StatusAnswer{Endpoint: at, Err: verdict.ErrOtherCluster})
+		}
+		v := verdict.Judge(nil, placement.NewReports(answers))
+		if passes(v) {
+			return nil
+		}
+		sleep(p.t.Context(), pollPause)
+		return fmt.Errorf("it survives %d, and finds %v", v.Survives, v.Findings)
+	})
 }
 
 // plan prepares a node that joins, and returns its index.
@@ -69,7 +105,7 @@ func (p *patient) plan(name string) int {
 }
 
 // inject returns a strike that gives the disks of some nodes a fault.
-func inject(fault faultfs.Fault, nodes ...int) func(*patient) {
+func inject(fault faultfs.Fault, nodes ...int) step {
 	return func(p *patient) {
 		for _, i := range nodes {
 			handle := p.disks[i].Inject(fault)
@@ -79,7 +115,7 @@ func inject(fault faultfs.Fault, nodes ...int) func(*patient) {
 }
 
 // leave returns a strike that fills the disks of some nodes, except for some bytes.
-func leave(freeBytes uint64, nodes ...int) func(*patient) {
+func leave(freeBytes uint64, nodes ...int) step {
 	return func(p *patient) {
 		for _, i := range nodes {
 			p.disks[i].freeBytes.Store(freeBytes)
@@ -172,15 +208,15 @@ func (p *patient) replaceThird() {
 func (p *patient) rebuildThird() {
 	p.awaitVerdict("a refusal", func(v *verdict.Verdict) bool { return v.MayRebuild(2) != nil })
 	p.stop(2)
+	p.rebuildStopped()
+}
+
+// rebuildStopped is `miruvor rebuild` on the third node, which does not run.
+func (p *patient) rebuildStopped() {
 	p.awaitVerdict("its consent", func(v *verdict.Verdict) bool { return v.MayRebuild(3) == nil })
 	p.mend()
 	p.setAside(2)
 	p.start(2)
-}
-
-func (p *patient) moveThirdTo(zone string) {
-	p.configs[2].Zone = zone
-	p.restartThird()
 }
 
 // holdCopiesForRoom starts a fourth node that has no room for copies until it is mended.
@@ -208,9 +244,13 @@ func (p *patient) muteThird() {
 func (p *patient) leaveThirdBehind() {
 	leave(100*mib, 2)(p)
 	p.awaitVerdict("a full disk", func(v *verdict.Verdict) bool { return v.Has(health.DiskFull) })
-	for range verdict.BehindMin + 100 {
-		p.put(0, "a", "v")
-	}
+	// The node stores entries until its replicas have learned that the others have room.
+	p.awaitVerdict("a lag", func(v *verdict.Verdict) bool {
+		for range verdict.BehindMin / 10 {
+			p.put(0, "a", "v")
+		}
+		return v.Has(verdict.NodeBehind)
+	})
 }
 
 // nearQuota starts the third node with a quota that it has nearly used up.
@@ -230,6 +270,7 @@ func (p *patient) exceedQuota() {
 	p.put(0, "a", string(noise(mib)))
 	p.configs[2].QuotaBytes = mib / 2
 	p.restartThird()
+	p.configs[2].QuotaBytes = 0 // for its next start
 }
 
 // restartThird ends all faults, and starts the third node again.

@@ -8,119 +8,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node/datadir"
-	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-type kinds = []kv.FindingKind
-
-// drill causes findings in a cluster of three nodes, and then does what their remedies say.
-type drill struct {
-	name           string
-	kinds          kinds
-	strike, remedy func(*patient)
-}
-
-var (
-	hangs    = faultfs.Fault{Ops: faultfs.Write | faultfs.Sync, Delay: time.Hour}
-	disowned = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.EACCES}
-	noInodes = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.ENOSPC}
-	rots     = faultfs.Fault{Ops: faultfs.Read, Files: datadir.DescriptionFile, To: 1, Flip: 1}
-)
-
-// drills run on real nodes. Those that replace a node do so while its fault lasts.
-var drills = []drill{
-	{
-		"no majority agrees",
-		kinds{health.ReplicasDisagree, verdict.Corrupt},
-		(*patient).differWithoutThird, func(p *patient) { p.start(2) },
-	},
-	{"hung disk mended", kinds{health.DiskHung}, inject(hangs, 2), (*patient).mend},
-	{"hung disk replaced", kinds{health.DiskHung}, inject(hangs, 2), (*patient).replaceThird},
-	{"two hung disks", kinds{verdict.ShardStalled}, inject(hangs, 1, 2), (*patient).mend},
-	{"disowned mended", kinds{health.DiskUnwritable}, inject(disowned, 2), (*patient).mend},
-	{"no inodes", kinds{health.DiskUnwritable}, inject(noInodes, 2), (*patient).mend},
-	{"damage rebuilt", kinds{health.FileDamaged}, inject(rots, 2), (*patient).rebuildThird},
-	{"stuck replaced", kinds{health.WorkerStuck}, (*patient).blockThird, (*patient).replaceThird},
-	{"nearly full", kinds{verdict.DiskNearlyFull}, leave(400*mib, 2), (*patient).mend},
-	{"full replaced", kinds{health.DiskFull}, leave(100*mib, 2), (*patient).replaceThird},
-	{"two full", kinds{health.DiskFull, verdict.NoSpace}, leave(100*mib, 1, 2), (*patient).mend},
-	{
-		"down replaced",
-		kinds{health.NodeDown, verdict.ShardAtRisk},
-		func(p *patient) { p.stop(2) }, (*patient).replaceThird,
-	},
-	{
-		"two down",
-		kinds{verdict.ShardDown, verdict.NodeWaiting},
-		func(p *patient) { p.stop(1); p.stop(2) },
-		func(p *patient) { p.start(1); p.start(2) },
-	},
-	{
-		"drained",
-		kinds{verdict.CopiesMissing},
-		func(p *patient) { p.drainThird(true) }, func(p *patient) { p.drainThird(false) },
-	},
-	{
-		"drain waits",
-		kinds{verdict.NodeDraining},
-		func(p *patient) { p.holdCopies(); p.begin(func() { p.drainThird(true) }) },
-		(*patient).mend,
-	},
-	{
-		"removal waits",
-		kinds{verdict.NodeLeaving},
-		func(p *patient) { p.holdCopies(); p.begin(func() { p.remove(3) }) },
-		(*patient).mend,
-	},
-	{
-		"two nodes",
-		kinds{verdict.TwoNodes},
-		func(p *patient) { p.remove(3) }, func(p *patient) { p.start(p.plan("n4")) },
-	},
-	{
-		"added and removed",
-		kinds{verdict.NodeNotStarted},
-		func(p *patient) { p.add((*Node).AddNode) }, func(p *patient) { p.remove(4) },
-	},
-	{
-		"learner",
-		kinds{verdict.NodeLearner},
-		func(p *patient) { p.start(p.add((*Node).AddLearner)) },
-		(*patient).promoteFourth,
-	},
-	{"disk error", kinds{health.NodeFailed}, (*patient).failThird, (*patient).restartThird},
-	{"no answer", kinds{verdict.NodeUnreachable}, (*patient).muteThird, (*patient).restartThird},
-	{"behind", kinds{verdict.NodeBehind}, (*patient).leaveThirdBehind, (*patient).mend},
-	{"over its quota", kinds{verdict.NoSpace}, (*patient).exceedQuota, (*patient).replaceThird},
-	{"near its quota", kinds{verdict.QuotaNear}, (*patient).nearQuota, (*patient).restartThird},
-	{
-		"joins without a majority",
-		kinds{verdict.NodeJoining},
-		func(p *patient) { p.stop(1); p.setAside(2); p.start(2) }, func(p *patient) { p.start(1) },
-	},
-	{
-		"no room in another zone",
-		kinds{verdict.ZoneAtRisk},
-		func(p *patient) { p.moveThirdTo("n1"); p.holdCopiesForRoom() }, (*patient).mend,
-	},
-	{
-		"two zones",
-		kinds{verdict.ZonesUneven},
-		func(p *patient) { p.moveThirdTo("n1") }, func(p *patient) { p.moveThirdTo("n3") },
-	},
-}
+// drills run on real nodes in virtual time.
+var drills = slices.Concat(diskDrills, downDrills, memberDrills)
 
 // elsewhere names the test of each remedy that needs more than a drill has: a network with faults,
-// virtual time, tenants, backups or another cluster. Its folder is relative to this one. The test
+// tenants, scheduled backups or another cluster. Its folder is relative to this one. The test
 // sees the finding, follows the remedy, and sees the finding end.
 var elsewhere = map[kv.FindingKind]string{
 	health.NodeSilent:     inSimulator,
@@ -145,7 +46,6 @@ var elsewhere = map[kv.FindingKind]string{
 	health.LinkSaturated: "../core/health " +
 		"TestLinkIsSaturatedIfAllItsPacketsWait",
 	verdict.MergeOpen:          ". TestOpenMergeEndsWithEitherRemedy",
-	verdict.NodeLost:           ". TestRecoverShards",
 	verdict.NodeRelays:         ". TestRelayingEndsWithTheCut",
 	verdict.NoRoomForCopy:      ". TestNodeWithoutRoomStopsNoPuts",
 	verdict.BackupLate:         backups + "TestAFolderThatIsNotMounted",
@@ -178,7 +78,7 @@ func TestEachFindingHasATestedRemedy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range slices.Concat(health.Kinds(), verdict.Kinds()) {
-		isDrilled := slices.ContainsFunc(drills, func(d drill) bool {
+		isDrilled := slices.ContainsFunc(slices.Concat(drills, hangingDrills), func(d drill) bool {
 			return slices.Contains(d.kinds, kind)
 		})
 		if !isDrilled && !mentions(elsewhere[kind], kind) {
@@ -213,14 +113,17 @@ func mentions(place string, kind kv.FindingKind) bool {
 func TestRemediesEndFindings(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	t.Parallel()
-	var running sync.WaitGroup // they mostly wait, so more run at once than there are CPUs
-	turns := make(chan struct{}, 7)
 	for _, d := range drills {
-		turns <- struct{}{}
-		running.Go(func() {
-			defer func() { <-turns }()
-			t.Run(d.name, d.run)
-		})
+		virtual.Run(t, d.name, d.run)
+	}
+}
+
+func TestRemediesEndFindingsOfHangingNodes(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	t.Parallel()
+	var running sync.WaitGroup // they mostly wait, so more run at once than there are CPUs
+	for _, d := range hangingDrills {
+		running.Go(func() { t.Run(d.name, d.run) })
 	}
 	running.Wait()
 }
@@ -228,18 +131,22 @@ func TestRemediesEndFindings(t *testing.T) {
 func (d drill) run(t *testing.T) {
 	p := newPatient(t)
 	d.strike(p)
-	p.awaitVerdict("the findings", func(v *verdict.Verdict) bool {
+	saysIt := func(f kv.Finding) bool {
+		return slices.Contains(d.kinds, f.Kind) && strings.Contains(f.Cause+". "+f.Remedy, d.says)
+	}
+	p.awaitStatus("the findings, and "+d.says, func(v *verdict.Verdict) bool {
 		lacks := func(kind kv.FindingKind) bool { return !v.Has(kind) }
-		hasFailed := v.Faults.HasFailed(3) || v.Has(verdict.Corrupt)
+		hasFailed := v.Faults.HasFailed(3) && v.CopiesOn(3) != "" || v.Has(verdict.Corrupt)
 		if hasFailed && v.Survives > 0 || v.Has(verdict.ShardStalled) && v.Serves {
 			t.Fatalf("serves: %v, survives %d, with %v", v.Serves, v.Survives, v.Findings)
 		}
-		return !slices.ContainsFunc(d.kinds, lacks)
+		return !slices.ContainsFunc(d.kinds, lacks) && slices.ContainsFunc(v.Findings, saysIt)
 	})
 	d.remedy(p)
 	p.commands.Wait()
 	p.awaitVerdict("their end", func(v *verdict.Verdict) bool {
-		return v.Survives == 1 && !slices.ContainsFunc(d.kinds, v.Has)
+		return v.Survives == 1 && !slices.ContainsFunc(d.kinds, v.Has) &&
+			!slices.ContainsFunc(v.Findings, verdict.IsTrouble)
 	})
-	p.await("a put", func() error { return p.tryPut(0, "after") })
+	awaitPut(p)
 }

@@ -1,0 +1,283 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/verdict"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+// step is a fault that befalls a patient, or something that its operator does.
+type step = func(*patient)
+
+// steps returns a step that takes several in order.
+func steps(all ...step) step {
+	return func(p *patient) {
+		for _, take := range all {
+			take(p)
+		}
+	}
+}
+
+// onEach returns a step that does the same to some nodes, which it knows by their indexes.
+func onEach(nodes []int, do func(*patient, int)) step {
+	return func(p *patient) {
+		for _, i := range nodes {
+			do(p, i)
+		}
+	}
+}
+
+func start(nodes ...int) step { return onEach(nodes, (*patient).start) }
+func stop(nodes ...int) step  { return onEach(nodes, (*patient).stop) }
+
+func join(name string) step    { return func(p *patient) { p.start(p.plan(name)) } }
+func remove(id kv.NodeID) step { return func(p *patient) { p.remove(id) } }
+func beginRemoval(p *patient)  { p.begin(func() { p.remove(3) }) }
+func awaitCommands(p *patient) { p.commands.Wait() }
+func drain(p *patient)         { p.drainThird(true) }
+func undrain(p *patient)       { p.drainThird(false) }
+
+func await(kind kv.FindingKind) step { return func(p *patient) { p.awaitFinding(kind) } }
+
+func awaitPut(p *patient) { p.await("a put", func() error { return p.tryPut(0, "after") }) }
+
+// awaitRoom waits until the third node is below its quota.
+func awaitRoom(p *patient) {
+	p.awaitVerdict("room", func(v *verdict.Verdict) bool {
+		s := v.Node(3).Storage
+		return s != nil && s.InUseBytes < s.QuotaBytes
+	})
+}
+
+func moveTo(i int, zone string) step {
+	return func(p *patient) {
+		p.awaitReady(i)
+		p.stop(i)
+		p.configs[i].Zone = zone
+		p.start(i)
+	}
+}
+
+// refound exchanges the patient's cluster for one of another shape.
+func refound(size, shards int, durability Durability) step {
+	return func(p *patient) {
+		stop(0, 1, 2)(p)
+		p.found(size, Cluster{Shards: shards}, durability)
+	}
+}
+
+// loseThirdAfter stops the third of four nodes, whose copies the others take over after a time.
+func loseThirdAfter(wait time.Duration) step {
+	return func(p *patient) {
+		stop(0, 1, 2)(p)
+		for i := range p.configs {
+			p.configs[i].ReplaceAfter = wait
+		}
+		steps(start(0, 1, 2), join("n4"))(p)
+		p.awaitAll()
+		p.stop(2)
+	}
+}
+
+// startEmpty starts nodes with their old settings, and without their data.
+func startEmpty(nodes ...int) step {
+	return func(p *patient) { p.empty(nodes...); start(nodes...)(p) }
+}
+
+// joinEmpty is startEmpty with --join and the address of the first node.
+func joinEmpty(nodes ...int) step {
+	return func(p *patient) { p.joinAt(0, nodes...) }
+}
+
+func (p *patient) joinAt(member int, nodes ...int) {
+	for _, i := range nodes {
+		p.configs[i].Cluster = Cluster{Join: []string{p.configs[member].Listen}}
+	}
+	startEmpty(nodes...)(p)
+}
+
+// setAside is `miruvor rebuild --force` on several nodes at once.
+func setAside(nodes ...int) step {
+	return steps(onEach(nodes, func(p *patient, i int) { p.setAside(i) }), start(nodes...))
+}
+
+// putBack is `miruvor rebuild --undo` on one node after the other.
+func putBack(nodes ...int) step {
+	return onEach(nodes, func(p *patient, i int) {
+		p.stop(i)
+		_, _, err := repair.PutBack(p.configs[i].Dir+".aside", p.copiesOn(kv.NodeID(i+1)))
+		p.must(err)
+		p.start(i)
+	})
+}
+
+// declareLost is `miruvor recover --lost` on one node.
+func declareLost(i int, lost ...string) step {
+	return func(p *patient) { p.recoverShards(i, repair.Loss{Nodes: lost}) }
+}
+
+// recoverFrom stops the survivors, runs `miruvor recover report`, `plan` and `apply`, and starts
+// them again.
+func recoverFrom(survivors ...int) step {
+	return func(p *patient) {
+		var lost []string
+		for _, n := range p.status(0).Nodes {
+			if !slices.Contains(survivors, int(n.ID)-1) {
+				lost = append(lost, n.Name)
+			}
+		}
+		stop(survivors...)(p)
+		var reports []*recovery.Report
+		for _, i := range survivors {
+			report, err := repair.ReadReport(p.configs[i].Dir)
+			p.must(err)
+			reports = append(reports, report)
+		}
+		plan, err := recovery.NewPlan(reports, lost, 0)
+		p.must(err)
+		for _, i := range survivors {
+			p.must(repair.ApplyPlan(p.configs[i].Dir, plan))
+		}
+		start(survivors...)(p)
+	}
+}
+
+func (p *patient) must(err error) {
+	p.t.Helper()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// backUp is `miruvor backup`.
+func (p *patient) backUp() {
+	var file bytes.Buffer
+	_, err := backup.Write(p.t.Context(), p.nodes[0], &file, backup.Options{})
+	p.must(err)
+	p.backup.file = file.Bytes()
+}
+
+// restoreAll is `miruvor restore` on all nodes, to sound and empty disks.
+func (p *patient) restoreAll() {
+	p.empty(0, 1, 2)
+	p.mend()
+	for i := range p.nodes {
+		p.restore(i, p.backup, repair.Backup{})
+	}
+	start(0, 1, 2)(p)
+}
+
+func (p *patient) deleteAndCompact() {
+	p.command(func(ctx context.Context, n *Node) error {
+		deleted, err := kv.Delete(ctx, n, kv.DeleteRequest{Range: kv.PointRange([]byte("a"))})
+		if err == nil {
+			_, err = n.Compact(ctx, deleted.Revision)
+		}
+		return err
+	})
+}
+
+// disarm is `miruvor alarm disarm`.
+func (p *patient) disarm() {
+	p.command(func(ctx context.Context, n *Node) error {
+		alarms, err := n.Alarms(ctx)
+		for i := 0; err == nil && i < len(alarms); i++ {
+			_, err = n.ClearAlarm(ctx, alarms[i])
+		}
+		return err
+	})
+}
+
+func (p *patient) accuseThird() {
+	_, err := p.nodes[0].RaiseAlarm(p.t.Context(), kv.Alarm{Node: 3, Kind: kv.AlarmCorrupt})
+	p.must(err)
+}
+
+func (p *patient) compareAndDisarm() {
+	p.awaitAll()
+	p.command(func(ctx context.Context, n *Node) error {
+		result, err := n.Compare(ctx, func(int, int) {})
+		if len(result.Problems) > 0 {
+			return fmt.Errorf("it finds %q", result.Problems)
+		}
+		return err
+	})
+	p.disarm()
+}
+
+// snapshot copies a node's directory, and writes on. revert stops the node, and gives it the copy.
+func (p *patient) snapshot(i int) (revert func()) {
+	old := p.copyOf(i)
+	p.start(i)
+	p.awaitAll()
+	p.load(0, 20)
+	p.awaitApplied()
+	return func() {
+		p.empty(i)
+		p.must(os.Rename(old, p.configs[i].Dir))
+	}
+}
+
+func (p *patient) revertThird() {
+	p.snapshot(2)()
+	p.start(2)
+	p.awaitFailure(2, replica.ErrOldCopy, "miruvor rebuild")
+}
+
+// revertAll starts a cluster of two shards from snapshots of three moments.
+func (p *patient) revertAll() {
+	refound(3, 2, DurabilityOS)(p)
+	revertThird, revertSecond := p.snapshot(2), p.snapshot(1)
+	stop(0, 1, 2)(p)
+	revertThird()
+	revertSecond()
+	start(0, 1, 2)(p)
+	p.awaitFailure(1, replica.ErrOldCopy, "miruvor recover")
+	p.awaitFailure(2, replica.ErrOldCopy, "miruvor recover")
+}
+
+func (p *patient) failThirdForDamage() {
+	p.nodes[2].fail(kv.ErrCorrupt)
+	p.awaitFailure(2, kv.ErrCorrupt, "")
+}
+
+// drainAmidMerge drains the third node, which has stopped in the middle of a merge.
+func (p *patient) drainAmidMerge() {
+	stop(0, 1, 2)(p)
+	p.testCluster = stopThirdAmidMerge(p.t.(*testing.T))
+	p.begin(func() { drain(p) })
+}
+
+// estrangeThird starts a cluster of one node at the address of the third, until it is mended.
+func (p *patient) estrangeThird() {
+	own := p.configs[2]
+	p.mends = append(p.mends, func() { p.configs[2] = own })
+	p.stop(2)
+	stranger := &p.configs[2]
+	stranger.Name, stranger.Dir, stranger.Cluster = "stranger", p.t.TempDir(), Cluster{}
+	stranger.Listen = freeAddr(p.t) // only its address for clients is the same
+	p.start(2)
+	p.stranger = p.nodes[2]
+}
+
+// recoverThirdAlone makes a new cluster of the third node, while the others go on.
+func (p *patient) recoverThirdAlone() {
+	_, err := repair.Recover(p.configs[2].Dir)
+	p.must(err)
+	p.start(2)
+	p.stranger = p.nodes[2]
+}
+
+// joinThird makes the first two nodes members of the cluster of the third.
+func (p *patient) joinThird() { p.joinAt(2, 0, 1) }
