@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -14,86 +13,38 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
-// pipes is a network in memory, for tests with virtual time: each host is a server, and
-// a connection to it a pipe.
+// pipes gives names to servers on the virtual network. Its connections have no delay.
 type pipes struct {
-	t  *testing.T
-	mu sync.Mutex
-	// hosts accept connections; a nil host accepts them and is silent.
-	hosts map[string]chan net.Conn
+	t *testing.T
+	// hosts has the virtual address of each name.
+	hosts sync.Map
 	// wrap may change the client's end of a connection.
 	wrap func(net.Conn) net.Conn
 }
 
 func newPipes(t *testing.T) *pipes {
-	return &pipes{
-		t: t, hosts: map[string]chan net.Conn{},
-		wrap: func(conn net.Conn) net.Conn { return conn },
-	}
+	return &pipes{t: t, wrap: func(conn net.Conn) net.Conn { return conn }}
 }
 
 // dial is the DialContext of an http.Transport.
-func (p *pipes) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	p.mu.Lock()
-	accept, there := p.hosts[address]
-	p.mu.Unlock()
-	if !there {
-		return nil, errors.New("connection refused")
+func (p *pipes) dial(ctx context.Context, _, name string) (net.Conn, error) {
+	address, _ := p.hosts.LoadOrStore(name, "")
+	conn, err := new(virtual.Link).Dial(ctx, address.(string))
+	if err != nil {
+		return nil, err
 	}
-	ours, theirs := net.Pipe()
-	if accept != nil {
-		select {
-		case accept <- theirs:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return p.wrap(ours), nil
+	return p.wrap(conn), nil
 }
 
-// listener accepts the connections of one host.
-type listener struct {
-	accept chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.accept:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *listener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
-}
-
-func (l *listener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }
-
-// serve starts a server over store at address, and returns it with its metrics.
-func (p *pipes) serve(address string, store kv.Store) (*http.Server, *prometheus.Registry) {
+// serve starts a server over store under a name, and returns it with its metrics.
+func (p *pipes) serve(name string, store kv.Store) (*http.Server, *prometheus.Registry) {
 	registry := prometheus.NewRegistry()
 	handler := httpapi.New(store, httpapi.Options{Registry: registry})
 	server := httpapi.NewServer(handler, slog.New(slog.DiscardHandler))
-	l := &listener{accept: make(chan net.Conn), closed: make(chan struct{})}
-	p.mu.Lock()
-	p.hosts[address] = l.accept
-	p.mu.Unlock()
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		_ = server.Serve(l)
-	}()
-	p.t.Cleanup(func() {
-		_ = server.Close()
-		<-served
-	})
+	p.hosts.Store(name, virtual.Serve(p.t, server))
 	return server, registry
 }
 

@@ -3,13 +3,9 @@ package httpapi_test
 import (
 	"context"
 	"log/slog"
-	"net"
-	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
@@ -17,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // slowPromoter compares keys for longer than any timeout of the server.
@@ -30,12 +27,9 @@ func (slowPromoter) Promote(ctx context.Context, _ follow.Request) (follow.Resul
 func TestLongPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := httpapi.New(kvfake.New(), httpapi.Options{Promoter: slowPromoter{}})
-		server, port := httpapi.NewServer(api, slog.New(slog.DiscardHandler)), bufconn.Listen(1)
-		go func() { _ = server.Serve(port) }()
-		defer func() { _ = server.Close() }()
-		dial := func(context.Context, string, string) (net.Conn, error) { return port.Dial() }
+		address := virtual.Serve(t, httpapi.NewServer(api, slog.New(slog.DiscardHandler)))
 		client, err := httpclient.New(httpclient.Options{
-			Endpoints: []string{"localhost:2379"}, Transport: &http.Transport{DialContext: dial},
+			Endpoints: []string{address}, Transport: virtual.Transport(t),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // fragile is a connection that breaks after a number of bytes.
@@ -139,7 +140,9 @@ func told(t *testing.T, stream kv.WatchStream, store kv.Store, revisions int) st
 func TestLeavesTheSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, network := kvfake.New(), newPipes(t)
-		network.hosts["silent:1"] = nil
+		silent := virtual.Listen(virtual.Address())
+		defer silent.Close()
+		network.hosts.Store("silent:1", silent.Addr().String())
 		network.serve("a:1", fake)
 		network.serve("b:1", fake)
 		muted := make(chan struct{})

@@ -1,10 +1,8 @@
 package etcdimport_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -15,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/api/httpapi"
@@ -23,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // house is a store behind a server with etcd's API.
@@ -44,16 +42,12 @@ func etcdOf(t *testing.T, store house) *clientv3.Client {
 	t.Helper()
 	server := etcdapi.New(etcdapi.Options{Store: store, Maintainer: store}).
 		NewServer(etcdapi.ServerOptions{})
-	pipe := bufconn.Listen(1 << 20)
+	listener := virtual.Listen(virtual.Address())
 	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(pipe) }()
+	go func() { ended <- server.Serve(listener) }()
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{"http://127.0.0.1:1"}, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-				return pipe.DialContext(ctx)
-			}),
-		},
+		Endpoints: []string{listener.Addr().String()}, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(new(virtual.Link).Dial)},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -68,75 +62,16 @@ func etcdOf(t *testing.T, store house) *clientv3.Client {
 	return client
 }
 
-// pipeListener accepts connections in memory. A bufconn can't be used below HTTP: a read
-// deadline that is reset while it passes stays in force there, so the server cancels every
-// later request of the connection.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	close  func()
-}
-
-func newPipeListener() *pipeListener {
-	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	l.close = sync.OnceFunc(func() { close(l.closed) })
-	return l
-}
-
-// Accept implements net.Listener.
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (l *pipeListener) Close() error {
-	l.close()
-	return nil
-}
-
-// Addr implements net.Listener.
-func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "pipe"} }
-
-func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
-	near, far := net.Pipe()
-	select {
-	case l.conns <- far:
-		return near, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // remote returns an HTTP client of store.
 func remote(t *testing.T, store kv.Store) kv.Store {
 	t.Helper()
-	pipe := newPipeListener()
-	server := &http.Server{Handler: httpapi.New(store, httpapi.Options{})}
-	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(pipe) }()
-	transport := &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return pipe.dial(ctx)
-		},
-	}
+	address := virtual.Serve(t, &http.Server{Handler: httpapi.New(store, httpapi.Options{})})
 	client, err := httpclient.New(httpclient.Options{
-		Endpoints: []string{"127.0.0.1:1"}, Transport: transport,
+		Endpoints: []string{address}, Transport: new(virtual.Link).Transport(t),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = server.Close()
-		transport.CloseIdleConnections()
-		<-ended
-	})
 	return client
 }
 

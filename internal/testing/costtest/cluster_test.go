@@ -3,7 +3,6 @@
 package costtest
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,29 +12,29 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // cluster is three servers with a network in memory.
 type cluster struct {
-	t         *testing.T
-	listeners map[string]*bufconn.Listener
+	t *testing.T
+	// link has no delay, so time stands still during requests.
+	link      virtual.Link
+	listeners map[string]net.Listener
 	servers   []*server.Server
 	// clients are the servers' addresses for clients.
 	clients []string
 }
 
 func startCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, listeners: map[string]*bufconn.Listener{}}
+	c := &cluster{t: t, listeners: map[string]net.Listener{}}
 	var members []node.Member
 	for i := range 3 {
 		members = append(members, node.Member{Name: fmt.Sprint("n", i), Peer: c.listen()})
@@ -57,9 +56,7 @@ func (c *cluster) start(cfg config.Config) {
 	resolved := must(cfg.Resolve())
 	resolved.Node.Logger = slog.New(slog.DiscardHandler)
 	resolved.Node.Workers = 1 // the default depends on the machine
-	resolved.Node.SetTestOptions(node.TestOptions{
-		Dial: c.dial, Clock: func() wire.Instant { return wire.Instant(time.Now().UnixNano()) },
-	})
+	resolved.Node.SetTestOptions(node.TestOptions{Dial: c.link.Dial, Clock: virtual.Clock})
 	s := must(server.Start(c.t.Context(), resolved, server.Options{Listeners: server.Listeners{
 		Clients: []net.Listener{c.listeners[cfg.Client]}, Peer: c.listeners[cfg.Peer],
 	}}))
@@ -69,21 +66,10 @@ func (c *cluster) start(cfg config.Config) {
 
 // listen returns the address of a new listener.
 func (c *cluster) listen() string {
-	address := fmt.Sprint("127.0.0.1:", len(c.listeners)+1)
-	c.listeners[address] = bufconn.Listen(64 << 10)
+	address := virtual.Address()
+	c.listeners[address] = virtual.Listen(address)
 	return address
 }
-
-func (c *cluster) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := c.listeners[address].DialContext(ctx)
-	return untimedConn{conn}, err
-}
-
-// untimedConn makes no timer for each write. While time stands still, the runtime keeps them all,
-// and the growth of its heap of timers would count as the cost of some request.
-type untimedConn struct{ net.Conn }
-
-func (untimedConn) SetWriteDeadline(time.Time) error { return nil }
 
 // dialFollower connects to a server that does not lead the shard of keys.
 func (c *cluster) dialFollower() *grpc.ClientConn {
@@ -91,7 +77,7 @@ func (c *cluster) dialFollower() *grpc.ClientConn {
 	if st := must(c.servers[0].Status(c.t.Context())); st.Shards[1].Leader == st.Node {
 		address = c.clients[1]
 	}
-	conn := must(grpc.NewClient("passthrough:"+address, grpc.WithContextDialer(c.dial),
+	conn := must(grpc.NewClient("passthrough:"+address, grpc.WithContextDialer(c.link.Dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(1<<20))) // so that the client sends no pings
 	c.t.Cleanup(func() { c.check(conn.Close()) })
@@ -101,12 +87,9 @@ func (c *cluster) dialFollower() *grpc.ClientConn {
 // messages returns how many the servers have sent each other.
 func (c *cluster) messages() (sum float64) {
 	defer synctest.Wait()
-	client := http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true, DisableCompression: true,
-		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			return c.dial(ctx, address)
-		},
-	}}
+	transport := c.link.Transport(c.t)
+	transport.DisableKeepAlives = true
+	client := http.Client{Transport: transport}
 	for _, address := range c.clients {
 		resp := must(client.Get("http://" + address + "/metrics"))
 		for line := range strings.Lines(string(must(io.ReadAll(resp.Body)))) {

@@ -37,16 +37,16 @@ func TestCostOfRequests(t *testing.T) {
 		key, value := []byte("/pods/a"), make([]byte, 256)
 		put := func() { must(client.Put(ctx, &pb.PutRequest{Key: key, Value: value})) }
 		get := func() { must(client.Range(ctx, &pb.RangeRequest{Key: key})) }
-		c.wantCost("a put", cost{445, 29_500, 8}, put)
+		c.wantCost("a put", cost{443, 29_200, 8}, put)
 		// Four of the messages are the quorum's round: by default no leader trusts its clock.
-		c.wantCost("a get", cost{230, 17_600, 6}, get)
+		c.wantCost("a get", cost{228, 17_400, 6}, get)
 
 		events := must(pb.NewWatchClient(conn).Watch(ctx))
 		c.check(events.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 			CreateRequest: &pb.WatchCreateRequest{Key: key},
 		}}))
 		must(events.Recv())
-		c.wantCost("a put and its event", cost{478, 34_000, 8}, func() {
+		c.wantCost("a put and its event", cost{476, 33_900, 8}, func() {
 			put()
 			must(events.Recv())
 		})

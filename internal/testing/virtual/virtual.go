@@ -159,19 +159,38 @@ func (k *Link) Dial(_ context.Context, address string) (net.Conn, error) {
 // Dial connects over a link with a round trip of 2 ms. So time passes for a client that calls
 // without a pause, and its calls overlap the steps of the servers.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
-	var link Link
-	link.RoundTrip.Store(int64(2 * time.Millisecond))
-	return link.Dial(ctx, address)
+	return usualLink().Dial(ctx, address)
 }
 
-// Transport returns a transport of HTTP that uses Dial. Its connections end with the test.
-func Transport(t *testing.T) *http.Transport {
+func usualLink() *Link {
+	var link Link
+	link.RoundTrip.Store(int64(2 * time.Millisecond))
+	return &link
+}
+
+// Transport returns a transport of HTTP with the round trip of Dial.
+func Transport(t *testing.T) *http.Transport { return usualLink().Transport(t) }
+
+// Transport returns a transport of HTTP over the link. Its connections end with the test.
+func (k *Link) Transport(t *testing.T) *http.Transport {
 	transport := &http.Transport{
 		DisableCompression: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			return Dial(ctx, address)
+			return k.Dial(ctx, address)
 		},
 	}
 	t.Cleanup(transport.CloseIdleConnections)
 	return transport
+}
+
+// Serve runs a server of HTTP until the test ends, and returns its address.
+func Serve(t *testing.T, server *http.Server) string {
+	l := Listen(Address())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(l) })
+	t.Cleanup(func() {
+		_ = server.Close()
+		serving.Wait()
+	})
+	return l.Addr().String()
 }
