@@ -27,7 +27,7 @@ func shortKey(i int) []byte { return fmt.Appendf(nil, "k%06d", i) }
 func startWithManyKeys(t *testing.T, cluster node.Cluster) *node.Node {
 	limits := kv.DefaultLimits
 	limits.OpsMax = 1000
-	n := startNodeWith(t, cluster, limits)
+	n := startNodes(t, cluster, limits, 1)[0].Node
 	for first := manyKeys - limits.OpsMax; first >= 0; first -= limits.OpsMax {
 		var req kv.TxnRequest
 		for i := range limits.OpsMax {

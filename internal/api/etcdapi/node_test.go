@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // splits are the split keys for stories, and for long ranges.
@@ -50,33 +51,52 @@ func newNodeStory(t *testing.T, cluster node.Cluster) *story {
 
 func startNode(t *testing.T, cluster node.Cluster) *node.Node {
 	t.Helper()
-	return startNodeWith(t, cluster, storyLimits())
+	return startNodes(t, cluster, storyLimits(), 1)[0].Node
 }
 
-func startNodeWith(t *testing.T, cluster node.Cluster, limits kv.Limits) *node.Node {
+// running is a node that stops with its test, or before.
+type running struct {
+	*node.Node
+	stop func()
+}
+
+// startNodes starts a cluster of size nodes on the virtual network.
+func startNodes(t *testing.T, cluster node.Cluster, limits kv.Limits, size int) (nodes []running) {
 	t.Helper()
-	peer, err := processes.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
+	for i := range size {
+		m := node.Member{Name: fmt.Sprint("n", i), Peer: virtual.Address()}
+		cluster.Members = append(cluster.Members, m)
 	}
-	cluster.Members = []node.Member{{Name: "alone", Peer: peer}}
-	n, err := node.Start(node.Config{
-		Name: "alone", Listen: peer, Cluster: cluster, Limits: limits,
-		Durability: node.DurabilityMemory, Logger: slog.New(slog.DiscardHandler),
-		RequestTimeout: 2 * time.Minute, // no test here is about time
-	})
-	if err != nil {
-		t.Fatal(err)
+	options := node.TestOptions{Dial: virtual.Dial}
+	if virtual.Runs(t) {
+		options.Clock = virtual.Clock
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := n.Stop(ctx); err != nil {
-			t.Error(err)
+	for _, m := range cluster.Members {
+		cfg := node.Config{
+			Name: m.Name, Listen: m.Peer, Listener: virtual.Listen(m.Peer), Limits: limits,
+			Cluster: cluster, Durability: node.DurabilityMemory,
+			Logger:         slog.New(slog.DiscardHandler),
+			RequestTimeout: 2 * time.Minute, // no test here is about time
 		}
-	})
-	becomeReady(t, n)
-	return n
+		cfg.SetTestOptions(options)
+		n, err := node.Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stop := sync.OnceFunc(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			if err := n.Stop(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		nodes = append(nodes, running{n, stop})
+		t.Cleanup(stop)
+	}
+	for _, n := range nodes {
+		becomeReady(t, n.Node)
+	}
+	return nodes
 }
 
 // becomeReady polls until a node serves, since there is no notification.

@@ -3,7 +3,6 @@ package etcdapi_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -15,8 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/testing/processes"
 	"github.com/miruvor/miruvor/internal/testing/suite"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // watchSplits splits the keys a to h into eight shards.
@@ -28,55 +27,14 @@ func watchSplits() node.Cluster {
 	return cluster
 }
 
-// running is a node that stops with its test, or before.
-type running struct {
-	*node.Node
-	stop func()
-}
-
-// startNodes starts a cluster of size nodes.
-func startNodes(t *testing.T, cluster node.Cluster, size int) []running {
-	t.Helper()
-	for i := range size {
-		peer, err := processes.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := node.Member{Name: fmt.Sprint("n", i), Peer: peer}
-		cluster.Members = append(cluster.Members, m)
-	}
-	var nodes []running
-	for _, m := range cluster.Members {
-		n, err := node.Start(node.Config{
-			Name: m.Name, Listen: m.Peer, Cluster: cluster, Durability: node.DurabilityMemory,
-			Logger:         slog.New(slog.DiscardHandler),
-			RequestTimeout: 2 * time.Minute, // no test here is about time
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		stop := sync.OnceFunc(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			if err := n.Stop(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-		nodes = append(nodes, running{n, stop})
-		t.Cleanup(stop)
-	}
-	for _, n := range nodes {
-		becomeReady(t, n.Node)
-	}
-	return nodes
-}
-
 // TestWatermarks: clients on all nodes of a cluster with eight shards watch all keys or
 // some, from now on or from the past, while others write. Each watch gets every event
 // once, in order, and complete revisions. After a progress notification no event at or
 // below its revision follows.
-func TestWatermarks(t *testing.T) {
-	nodes := startNodes(t, watchSplits(), 3)
+func TestWatermarks(t *testing.T) { virtual.Test(t, testWatermarks) }
+
+func testWatermarks(t *testing.T) {
+	nodes := startNodes(t, watchSplits(), kv.DefaultLimits, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	h := &history{changes: map[string]kv.Revision{}}
@@ -244,6 +202,7 @@ func (a *auditor) create() {
 }
 
 func (a *auditor) send(req *pb.WatchRequest) {
+	virtual.Wait(time.Millisecond) // time would stand still for a client without a pause
 	if err := a.stream.Send(req); err != nil {
 		a.t.Error(err)
 	}

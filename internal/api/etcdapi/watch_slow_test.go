@@ -25,7 +25,7 @@ const (
 // slow returns a client with a watch whose events it does not read.
 func slow(t *testing.T) (pb.Watch_WatchClient, running) {
 	t.Helper()
-	n := startNodes(t, watchSplits(), 1)[0]
+	n := startNodes(t, watchSplits(), kv.DefaultLimits, 1)[0]
 	conn := serve(t, etcdapi.Options{Store: n, Maintainer: n})
 	stream, err := pb.NewWatchClient(conn).Watch(t.Context())
 	if err != nil {
