@@ -16,16 +16,17 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
-// server runs a node as a process, whose standard error is log, and waits until it
-// serves.
+// serverProcess is a node as a process.
 type serverProcess struct {
-	*exec.Cmd
-	url   string
-	ended chan error
+	processes.Process
+	url string
 }
 
+// startServer runs a command whose output is log, and waits until it serves.
 func startServer(t *testing.T, log *os.File, command string) *serverProcess {
 	t.Helper()
 	client, err := freePort()
@@ -34,16 +35,14 @@ func startServer(t *testing.T, log *os.File, command string) *serverProcess {
 		t.Fatal(err)
 	}
 	ports := strings.NewReplacer("$CLIENT", client, "$PEER", peer)
-	s := &serverProcess{
-		Cmd: exec.Command("sh", "-c", "exec "+ports.Replace(command)),
-		url: "http://127.0.0.1:" + client, ended: make(chan error, 1),
-	}
-	s.Dir, s.Stdout, s.Stderr = t.TempDir(), log, log
+	cmd := exec.Command("sh", "-c", "exec "+ports.Replace(command))
+	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), log, log
+	s := &serverProcess{url: "http://127.0.0.1:" + client}
+	s.Command = func() (*exec.Cmd, error) { return cmd, nil }
 	if err := s.Start(); err != nil {
 		t.Fatal(err)
 	}
-	go func() { s.ended <- s.Wait() }()
-	t.Cleanup(func() { _ = s.Process.Kill() })
+	t.Cleanup(s.Kill)
 	s.until(t, "it serves", func() bool { return s.answers("GET", "/readyz") == http.StatusOK })
 	return s
 }
@@ -57,7 +56,7 @@ func (s *serverProcess) until(t *testing.T, what string, isTrue func() bool) {
 		select {
 		case <-ticker.C:
 		case <-late:
-			t.Fatalf("%v: not in a minute: %s", s.Args, what)
+			t.Fatalf("not in a minute: %s", what)
 		}
 	}
 }
@@ -80,13 +79,13 @@ func (s *serverProcess) answers(method, path string) int {
 // signalled sends a signal and returns the exit code that follows.
 func (s *serverProcess) signalled(t *testing.T, signal os.Signal) int {
 	t.Helper()
-	if err := s.Process.Signal(signal); err != nil {
+	if err := s.Signal(signal); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case err := <-s.ended:
+	case <-s.Done():
 		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if errors.As(s.Wait(), &exit) {
 			return exit.ExitCode()
 		}
 		return 0
@@ -178,7 +177,7 @@ func TestACrashWithoutAReader(t *testing.T) {
 		t.Skip("starts a node, and looks at its descriptors")
 	}
 	s := startServer(t, fullPipe(t), aNode)
-	stderr := fmt.Sprintf("/proc/%d/fd/2", s.Process.Pid)
+	stderr := fmt.Sprintf("/proc/%d/fd/2", s.PID())
 	s.until(t, "standard error leads nowhere", func() bool {
 		to, err := os.Readlink(stderr)
 		return err == nil && to == os.DevNull
