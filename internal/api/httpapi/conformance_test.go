@@ -38,6 +38,7 @@ func TestNodeAdmin(t *testing.T) {
 // TestLongAnswers: the client joins the pages of a long response, which ends where the
 // request says.
 func TestLongAnswers(t *testing.T) {
+	t.Parallel()
 	fake := kvfake.New()
 	for i := range 5 {
 		put := kv.PutRequest{Key: fmt.Appendf(nil, "large/%d", i), Value: make([]byte, 600_000)}
@@ -111,6 +112,7 @@ func serveWith(
 
 // TestKeysBeyondURLs: the client lists and deletes keys that fit into no path and no cursor.
 func TestKeysBeyondURLs(t *testing.T) {
+	t.Parallel()
 	store := kvfake.New()
 	client := serveWith(t, store, httpapi.Options{})
 	key := func(i int) []byte { return make([]byte, kv.DefaultLimits.RequestBytesMax-3+i) }

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -58,17 +59,21 @@ func TestStories(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := 0
+	var told atomic.Int64
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
-		s := newStory(t, doc)
-		datadriven.RunTest(t, path, s.command)
-		told++
+		t.Parallel()
+		datadriven.RunTest(t, path, newStory(t, doc).command)
+		told.Add(1)
 	})
-	t.Run("backups", func(t *testing.T) { tellBackups(t, doc) })
-	// The stories together get every response that openapi.json describes.
-	if unseen := doc.unseen(); told == len(files) && len(unseen) > 0 {
-		t.Errorf("described, but in no story:\n%s", strings.Join(unseen, "\n"))
-	}
+	t.Run("backups", func(t *testing.T) {
+		t.Parallel()
+		tellBackups(t, doc)
+	})
+	t.Cleanup(func() { // the stories together get every response that openapi.json describes
+		if unseen := doc.unseen(); int(told.Load()) == len(files) && len(unseen) > 0 {
+			t.Errorf("described, but in no story:\n%s", strings.Join(unseen, "\n"))
+		}
+	})
 }
 
 // quickHashes is for tests in real time. Under the race detector the usual cost of a password

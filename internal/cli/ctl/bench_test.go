@@ -21,6 +21,7 @@ import (
 
 // TestAnInterruptedBenchLeavesNothing: it deletes its own keys, and no others.
 func TestAnInterruptedBenchLeavesNothing(t *testing.T) {
+	t.Parallel()
 	store := kvfake.New()
 	putKey(t, store, "mine")
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -15,6 +15,7 @@ import (
 
 // TestSourceRefuses: an import reports wrong TLS settings before it starts.
 func TestSourceRefuses(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	node := certs.Files{Cert: filepath.Join(dir, "crt"), Key: filepath.Join(dir, "key")}
 	request := certs.Request{Name: "n1", Hosts: []string{"127.0.0.1"}, Lifetime: time.Hour}

@@ -49,6 +49,7 @@ func TestConformance(t *testing.T) {
 		{"eight_shards", etcdtest.Splits()},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
 			for j, s := range slices.Concat(edges, walks) {
 				if !strings.Contains(s.Name, *only) || testing.Short() && j%2 != i {
 					continue

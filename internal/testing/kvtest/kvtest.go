@@ -51,29 +51,34 @@ var stories embed.FS
 // Run runs the suite. It calls open for each case. open may return the same store every
 // time.
 func Run(t *testing.T, open func(t *testing.T) kv.Store) {
+	for _, tc := range storiesAndCases(t) {
+		t.Run(tc.name, func(t *testing.T) { tc.run(begin(t, open(t))) })
+	}
+}
+
+func storiesAndCases(t *testing.T) (all []namedCase) {
 	entries, err := stories.ReadDir("testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, entry := range entries {
-		t.Run(strings.TrimSuffix(entry.Name(), ".txt"), func(t *testing.T) {
-			text, err := stories.ReadFile(path.Join("testdata", entry.Name()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			c := begin(t, open(t))
-			datadriven.RunTestFromString(t, string(text), (&story{testCase: c}).command)
-		})
+		text, err := stories.ReadFile(path.Join("testdata", entry.Name()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, namedCase{strings.TrimSuffix(entry.Name(), ".txt"), func(c *testCase) {
+			datadriven.RunTestFromString(c.T, string(text), (&story{testCase: c}).command)
+		}})
 	}
-	for _, tc := range cases {
-		t.Run(tc.name, func(t *testing.T) { tc.run(begin(t, open(t))) })
-	}
+	return append(all, cases...)
 }
 
-var cases = []struct {
+type namedCase struct {
 	name string
 	run  func(*testCase)
-}{
+}
+
+var cases = []namedCase{
 	{"odd_keys", oddKeys},
 	{"odd_values", oddValues},
 	{"long_keys", longKeys},

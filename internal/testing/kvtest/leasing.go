@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // leaseIDs checks the ids that the store chooses.
@@ -79,7 +80,7 @@ func (w *watched) mustBeExpiry(at kv.Revision, keys [][]byte) {
 
 // leaseExpiry waits until a lease expires while another one is renewed.
 func leaseExpiry(c *testCase) {
-	if testing.Short() {
+	if testing.Short() && !virtual.Runs(c.T) {
 		c.Skip("takes as long as the shortest lease")
 	}
 	renew := func(ids ...kv.LeaseID) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStories runs the stories from their files, so that -rewrite works.
@@ -21,8 +21,15 @@ func TestStories(t *testing.T) {
 // TestFake runs the whole suite over one store, which shows that cases clean
 // up and depend on no absolute revision.
 func TestFake(t *testing.T) {
-	shared := kvfake.New()
-	Run(t, func(*testing.T) kv.Store { return shared })
+	virtual.Test(t, func(t *testing.T) {
+		shared := kvfake.New()
+		for _, tc := range storiesAndCases(t) {
+			t.Log(tc.name) // a bubble can't have subtests
+			c := begin(t, shared)
+			tc.run(c)
+			c.cleanUp()
+		}
+	})
 }
 
 // TestFakeMaintainer holds the fake to what operators are promised.

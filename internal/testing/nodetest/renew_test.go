@@ -142,10 +142,14 @@ func (c *cluster) loseMajority() {
 // A node without a disk would forget that it was removed. So its process stays, where a service
 // manager would start another one, which would join.
 func TestRemovedMemoryNodeWaitsForSignal(t *testing.T) {
-	t.Setenv("MIRUVOR_DURABILITY", "memory")
-	c, probes := startCluster(t), freeAddr(t)
-	t.Setenv("MIRUVOR_METRICS", probes)
-	c.join()
+	t.Parallel()
+	const inMemory = "MIRUVOR_DURABILITY=memory"
+	c, probes := planCluster(t, ""), freeAddr(t)
+	for _, p := range c.processes {
+		p.env = []string{inMemory}
+	}
+	c.startAll()
+	c.join(inMemory, "MIRUVOR_METRICS="+probes)
 	if out, err := c.command("node", "remove", "n4", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

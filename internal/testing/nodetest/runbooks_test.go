@@ -40,6 +40,7 @@ var runbooks = []runbook{
 }
 
 func TestRunbooks(t *testing.T) {
+	t.Parallel()
 	for _, r := range runbooks {
 		t.Run(r.name, func(t *testing.T) {
 			if r.section != restoreSection { // the sample of the quick suite

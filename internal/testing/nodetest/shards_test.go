@@ -18,19 +18,19 @@ import (
 )
 
 // join starts another node, and waits until it is ready.
-func (c *cluster) join() {
+func (c *cluster) join(env ...string) {
 	c.t.Helper()
-	c.awaitReady(c.beginJoin())
+	c.awaitReady(c.beginJoin(env...))
 }
 
 // beginJoin starts another node, and returns its index.
-func (c *cluster) beginJoin() int {
+func (c *cluster) beginJoin(env ...string) int {
 	c.t.Helper()
 	joined := len(c.processes)
 	name := fmt.Sprintf("n%d", joined+1)
 	client, dir := freeAddr(c.t), filepath.Join(c.t.TempDir(), name)
 	c.processes = append(c.processes, newProcess(process{
-		name: name, dir: dir, endpoint: client,
+		name: name, dir: dir, endpoint: client, env: env,
 		args: []string{
 			"start", "--name", name, "--data", dir, "--client", client, "--peer", freeAddr(c.t),
 			"--join", c.peer(0) + "," + c.peer(2),
