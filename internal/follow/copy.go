@@ -51,7 +51,7 @@ func (s *session) copy(ctx context.Context, head Head, cause error) error {
 	if snap.Head().Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
 	}
-	if cause != nil && !errors.Is(cause, errDiverged) && !errors.Is(cause, errSkipped) {
+	if cause != nil && !errors.Is(cause, errDiverged) {
 		switch err := s.checkCompacted(ctx, snap); {
 		case errors.Is(err, errDiverged) && s.link.record.mayGiveUpKeys(head):
 			cause = err

@@ -22,8 +22,6 @@ type Comparison struct {
 	Roles  int   `json:"roles"`
 	// Different counts the pages that differ.
 	Different int `json:"-"`
-	// ownAt, unless 0, is the revision at which this side is read. A recovery has raised it.
-	ownAt kv.Revision
 }
 
 // Writers tells who wrote to the source during a dry run.
@@ -132,7 +130,7 @@ func (c *Comparison) addPage(
 ) (next []byte, _ error) {
 	req := kv.RangeRequest{Range: kv.Range{Start: start}, Revision: at, WantCount: true}
 	page := req
-	page.Revision, page.BytesMax, page.Limit = cmp.Or(c.ownAt, at), pageBytes, 4*batchWrites
+	page.BytesMax, page.Limit = pageBytes, 4*batchWrites
 	own, err := l.store.Node.Range(ctx, page)
 	if err != nil {
 		return nil, err

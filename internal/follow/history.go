@@ -48,27 +48,6 @@ func (s *Store) setHistory(next *record, h kv.History) {
 	next.History, next.Recoveries = h, recovery.Count(s.shardMap())
 }
 
-// gap returns the revisions that the last recovery has skipped in the Store's tenant.
-func (s *Store) gap() placement.Gap {
-	m := cmp.Or(s.cfg.Cluster, s).shardMap()
-	if s.tenant != nil {
-		m = m.Of(s.tenant.Shard())
-	}
-	return m.System.Gap
-}
-
-// lastReplayed returns the source's revision whose keys a standby has when its own is at. The two
-// differ from a recovery of the standby until its next copy.
-func (s *Store) lastReplayed(at kv.Revision) kv.Revision {
-	if gap := s.gap(); gap.Until != 0 && at == gap.Until {
-		return max(gap.After, kv.FirstRevision)
-	}
-	return at
-}
-
-// errSkipped means that the source has all keys of a standby, which can't replay after its gap.
-var errSkipped = errors.New("a recovery has raised the revision here above the source's")
-
 // errDiverged means that the source has another history than this cluster.
 var errDiverged = errors.New("the source was restored or replaced")
 
@@ -117,10 +96,10 @@ func (own *Sample) Conflict(
 	return "", nil
 }
 
-// compareKeys compares the keys here at own with the source's at the position: their number, and
-// all of them or the first ones.
-func (s *session) compareKeys(ctx context.Context, own kv.Revision, all bool) (err error) {
-	found := Comparison{ownAt: own}
+// compareKeys compares the keys here with the source's at the position: their number, and all of
+// them or the first ones.
+func (s *session) compareKeys(ctx context.Context, all bool) (err error) {
+	var found Comparison
 	for start, more := []byte(nil), true; more && err == nil; more = all && start != nil {
 		if start, err = found.addPage(ctx, s.link, start, s.position); found.Different > 0 {
 			return diverged("its keys differ at revision %d", int64(s.position))
@@ -137,7 +116,7 @@ func (s *session) checkResponse(ctx context.Context, resp *kv.WatchResponse) err
 		s.unconfirmed = false
 	case s.unconfirmed && resp.Revision > s.position:
 		s.unconfirmed = false
-		return s.compareKeys(ctx, s.position, true)
+		return s.compareKeys(ctx, true)
 	}
 	return nil
 }
@@ -170,7 +149,7 @@ func (s *session) checkCompacted(ctx context.Context, snap *snapshot) error {
 		switch {
 		case err != nil:
 			return err
-		case s.lastReplayed(own.Revision) != s.position:
+		case own.Revision != s.position:
 			return errSuperseded
 		case len(own.KVs) == 0 || !leadsTo(own.KVs[0], theirs, s.position):
 			return diverged("it had other keys at revision %d", int64(s.position))

@@ -1,13 +1,11 @@
 package follow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -27,12 +25,11 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 		return err
 	}
 	found, head, unseen := d.lookAt(ctx, source, r)
-	if found == kv.SourceWritable && r.Forced && d.mayLeadTo(r, head.Revision) {
+	if found == kv.SourceWritable && r.Forced && r.mayLeadTo(head.Revision) {
 		if err = d.fenceOld(ctx, source, r); err == nil {
 			found = kv.SourceFenced
 			d.cfg.Log.Warn("fenced the old source, which runs again", "its_revision",
-				int64(head.Revision), "last_shared_revision", int64(r.Loss.ofSource(r.Last)),
-				event.Promotion)
+				int64(head.Revision), "last_shared_revision", int64(r.Last), event.Promotion)
 		}
 	}
 	renewed := 0
@@ -58,12 +55,8 @@ func (d *driver) observe(ctx context.Context, r *record) error {
 
 // mayLeadTo reports whether the old source can have reached a revision by its own writes. Otherwise
 // it was restored, perhaps with a bump like ForcedBump, or is a new cluster with the same ID.
-func (s *Store) mayLeadTo(r *record, rev kv.Revision) bool {
-	last := r.Last
-	if r.Loss != nil && r.Loss.Recovered {
-		last -= cmp.Or(s.gap().Skipped, recovery.RevisionsSkipped) // 0.4.0 records no gap
-	}
-	return last <= rev && rev < last+ForcedBump/2
+func (r *record) mayLeadTo(rev kv.Revision) bool {
+	return r.Last <= rev && rev < r.Last+ForcedBump/2
 }
 
 // left returns r with what is now known of the old source.

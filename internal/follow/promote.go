@@ -39,7 +39,7 @@ type Request struct {
 type Result struct {
 	State  kv.FollowState `json:"state"`
 	Source []string       `json:"source"`
-	// Revision is the last that the cluster has from the source, or 0 with Loss.Recovered.
+	// Revision is the last that the cluster has from the source.
 	Revision   kv.Revision `json:"revision"`
 	Comparison *Comparison `json:"comparison,omitempty"`
 	Writers    *Writers    `json:"writers,omitempty"`
@@ -78,16 +78,6 @@ type Loss struct {
 	Doubts []string `json:"doubts,omitempty"`
 	// RaisedTo is the revision from which the cluster goes on.
 	RaisedTo kv.Revision `json:"raised_to"`
-	// Recovered means that a recovery has raised the follower's revision since it last followed.
-	Recovered bool `json:"recovered,omitempty"`
-}
-
-// ofSource returns a follower's last revision, or 0 if that is not its source's. l may be nil.
-func (l *Loss) ofSource(last kv.Revision) kv.Revision {
-	if l != nil && l.Recovered {
-		return 0
-	}
-	return last
 }
 
 // Promote makes a follower serve by itself, and waits for that. Once the promotion is recorded it
@@ -150,7 +140,6 @@ func (s *Store) complete(
 	}
 	if result.Loss != nil {
 		result.Loss.RaisedTo = cmp.Or(r.raisedTo(), s.skipFrom(result.Revision))
-		result.Revision = result.Loss.ofSource(result.Revision)
 		result.FencedTenants = s.fencedTenants(ctx)
 	}
 	if result.SourceFence = cmp.Or(result.SourceFence, r.Left); r.state() == kv.Promoting {
@@ -168,7 +157,6 @@ func (s *Store) earlier() *Earlier {
 func (s *Store) loss(r *record) *Loss {
 	now, o := s.cfg.Runtime.Now(), s.verdict(r)
 	loss := &Loss{Doubts: o.Obstacles}
-	loss.Recovered = r.FollowsAs != 0 && r.FollowsAs != s.Standing().Cluster
 	if o.Loss != nil {
 		_, loss.SourceRevision = s.situation(r).revisions()
 		loss.CurrentAt = now.Add(-time.Duration(o.Loss.Seconds * float64(time.Second)))
@@ -254,6 +242,9 @@ func (s *Store) checkSourceGone(ctx context.Context, r *record) (kv.SourceFence,
 	}
 	if err == nil && s.hasTenants() {
 		_, err = l.fetchCatalog(ctx, Poll{})
+	}
+	if err == nil && slices.Contains(s.verdict(r).Obstacles, otherFence) {
+		return "", kv.Invalid("%s; to serve from here instead, stop the source first", otherFence)
 	}
 	if err == nil {
 		return "", kv.Invalid("the source runs, so nothing need be lost: promote without " +

@@ -28,8 +28,6 @@ type record struct {
 	// zero if the source has told none. Recoveries is recovery.Count as of when it was set.
 	History    kv.History `json:"history,omitzero"`
 	Recoveries uint64     `json:"recoveries,omitempty"`
-	// FollowsAs is the cluster's own ID in the last session. A recovery gives it another one.
-	FollowsAs kv.ClusterID `json:"follows_as,omitempty"`
 	// Access is set while a tenant has to call its source. Named is the epoch that has set it.
 	Access *Access `json:"access,omitempty"`
 	Named  uint64  `json:"named,omitempty"`

@@ -177,8 +177,7 @@ func (l link) catchUp(ctx context.Context, at kv.Revision) (kv.Revision, error) 
 		return 0, err
 	}
 	position, err := l.store.await(ctx, head)
-	// The shard does not replay yet, or no longer, or a recovery has skipped its revisions.
-	if err == nil && (position < head || l.store.lastReplayed(position) != position) {
+	if err == nil && position < head { // the shard does not replay yet, or no longer
 		err = kv.Because(kv.ErrNoLeader, "revision %d of the source has not arrived", int64(head))
 	}
 	return head, err

@@ -80,8 +80,7 @@ func (s *session) run(ctx context.Context, head Head) error {
 	if err == nil {
 		err = s.follow(ctx)
 	}
-	for errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) ||
-		errors.Is(err, errSkipped) {
+	for errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) {
 		if err := s.startOver(ctx, err); err != nil {
 			return err
 		}
@@ -142,33 +141,26 @@ func (s *session) claim(mode wire.Mode, head Head) record {
 		s.setHistory(&next, s.history)
 	}
 	next.Source, next.Cluster = s.endpoints(&next), head.Cluster
-	next.descent, next.FollowsAs, next.Rival = s.descent, s.Standing().Cluster, 0
+	next.descent, next.Rival = s.descent, 0
 	return next
 }
 
 // resume takes over, if the source still has the history that is here. It compares all keys if
 // the source has another ID than before or has differed, and else their number and the first ones.
-// A recovered standby compares all keys too, as of before its gap, and then returns errSkipped.
 func (s *session) resume(ctx context.Context, head Head) (err error) {
-	own, err := s.push(ctx, s.link.record)
-	if err != nil {
+	if s.position, err = s.push(ctx, s.link.record); err != nil {
 		return err
 	}
-	s.position = s.lastReplayed(own)
-	isSkipped := s.position != own
 	if own := s.link.record.History; own.Differs(s.history) {
 		return diverged("it has the history %v, and this %s has %v", s.history.ID, s.noun(), own.ID)
 	}
 	if s.link.record.LacksTenant {
 		return errLacksTenant
 	}
-	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs && !isSkipped
-	if err = s.compareKeys(ctx, own, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
+	s.unconfirmed = head.Cluster == s.link.record.Cluster && !s.link.record.Differs
+	if err = s.compareKeys(ctx, !s.unconfirmed); errors.Is(err, kv.ErrFutureRevision) {
 		err = diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
 			int64(s.position))
-	}
-	if err == nil && isSkipped {
-		err = errSkipped
 	}
 	if err != nil {
 		return err

@@ -5,18 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// startOver copies the source again if that has only compacted, if this standby was recovered, or
-// if the operator has asked for it. Otherwise it keeps the keys (invariant 8).
+// startOver copies the source again if that has only compacted, or if the operator has asked for
+// it. Otherwise it keeps the keys (invariant 8).
 func (s *session) startOver(ctx context.Context, cause error) error {
 	r := s.link.record
-	isCompacted := !errors.Is(cause, errDiverged) && !errors.Is(cause, errSkipped)
+	isCompacted := !errors.Is(cause, errDiverged)
 	if isCompacted {
 		cause = fmt.Errorf("the source has compacted past revision %d", int64(s.position))
 	}
@@ -30,11 +29,6 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	}
 	if isCompacted && (r.Differs || !s.isSameSource(head)) {
 		cause = diverged("%v", cause)
-	}
-	if errors.Is(cause, errSkipped) && !r.mayGiveUpKeys(head) && head.Cluster == r.Cluster {
-		if err := s.link.checkTenantsLeft(ctx); err != nil {
-			return err
-		}
 	}
 	if errors.Is(cause, errDiverged) && !r.mayGiveUpKeys(head) {
 		return s.keepKeys(ctx, cause)
@@ -79,19 +73,6 @@ func (s *session) keepKeys(ctx context.Context, cause error) error {
 }
 
 var errLacksTenant = diverged("it lacks a tenant that nobody has deleted")
-
-// checkTenantsLeft is keepTenants if the source lacks a tenant that nobody has deleted. A rollback
-// may show only in that, and a new copy would give the tenant up.
-func (l link) checkTenantsLeft(ctx context.Context) error {
-	switch _, d, err := l.compareCatalog(ctx); {
-	case errors.Is(err, errNoCatalog):
-	case err != nil:
-		return err
-	case slices.ContainsFunc(d.Missing, l.hasMirrored):
-		return l.keepTenants(ctx)
-	}
-	return nil
-}
 
 // keepTenants ends the session, and makes the next ones keep all that is here.
 func (l link) keepTenants(ctx context.Context) error {

@@ -170,7 +170,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	if r == nil || r.Mode == wire.ModePrimary && len(r.Source) == 0 && doubt == "" {
 		return nil
 	}
-	p, st := &s.progress, kv.FollowStatus{Revision: r.Loss.ofSource(r.Last)}
+	p, st := &s.progress, kv.FollowStatus{Revision: r.Last}
 	p.mu.Lock()
 	if r.forwards() {
 		st = p.status

@@ -256,21 +256,6 @@ func testOldPrimaryDropsNoSpace(t *testing.T) {
 	a.put("there is room")
 }
 
-func TestRecoveredStandbyIsForced(t *testing.T) { virtual.Test(t, testRecoveredStandbyIsForced) }
-
-func testRecoveredStandbyIsForced(t *testing.T) {
-	a := newCluster(t, "a").start()
-	a.put("shared")
-	b := newCluster(t, "b").follows(a).start()
-	b.stop()
-	a.stop()
-	must(repair.Recover(b.config.Dir))
-	if r := b.start().promote(follow.Request{Force: true}); r.Revision != 0 || !r.Loss.Recovered {
-		t.Errorf("it names revision %v of the source", r.Revision)
-	}
-	a.start().awaitFenced()
-}
-
 // awaitFenced waits until a write is refused.
 func (c *cluster) awaitFenced() {
 	c.t.Helper()

@@ -84,6 +84,62 @@ func testPlanForClustersThatTakeNoWrites(t *testing.T) {
 	}
 }
 
+// recoveries are the ways to recover a stopped cluster of one node.
+var recoveries = map[string]func(*cluster){
+	"plan":  func(c *cluster) { must(0, repair.ApplyPlan(c.config.Dir, c.plan())) },
+	"alone": func(c *cluster) { must(repair.Recover(c.config.Dir)) },
+	"twice": func(c *cluster) {
+		must(repair.Recover(c.config.Dir))
+		must(0, repair.ApplyPlan(c.config.Dir, c.plan()))
+	},
+}
+
+func TestRecoveredStandbyIsForced(t *testing.T) {
+	t.Parallel()
+	for name, recoverIt := range recoveries {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := newCluster(t, "a").start()
+			last := a.put("shared")
+			b := newCluster(t, "b").follows(a).start()
+			b.stop()
+			a.stop()
+			recoverIt(b)
+			if r := b.start().promote(follow.Request{Force: true}); r.Revision != last {
+				t.Errorf("it names revision %v of the source, which is at %v", r.Revision, last)
+			}
+			a.start().awaitFenced()
+		})
+	}
+}
+
+// The promotion is only in the log, and later writes may have been on the lost nodes.
+func TestCrashedSuccessorSkipsRevisions(t *testing.T) {
+	virtual.Test(t, testCrashedSuccessorSkipsRevisions)
+}
+
+func testCrashedSuccessorSkipsRevisions(t *testing.T) {
+	a := newCluster(t, "a").start()
+	b := newCluster(t, "b").follows(a).start()
+	b.stop() // which flushes the mode of a standby
+	b.start().promote(follow.Request{})
+	crashed := b.crashedDir()
+	lost := b.put("lost")
+	b.stop()
+	b.config.Dir = crashed
+	must(repair.Recover(crashed))
+	if next := b.start().put("next"); next <= lost {
+		t.Errorf("it goes on at %v, after %v", next, lost)
+	}
+}
+
+// crashedDir returns a copy of the directory, as a kill would leave it.
+func (c *cluster) crashedDir() string {
+	dir := c.t.TempDir()
+	virtual.Wait(time.Second)
+	must(0, os.CopyFS(dir, os.DirFS(c.config.Dir)))
+	return dir
+}
+
 func TestRecoveredStandbyGoesOn(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"idle", "written", "compacted"} {
@@ -142,25 +198,18 @@ func TestCrashedStandbyIsRecovered(t *testing.T) {
 			b := newCluster(t, "b").follows(a).start()
 			b.put("kept")
 			b.list(0)
-			crashed := t.TempDir()
-			virtual.Wait(time.Second)
-			must(0, os.CopyFS(crashed, os.DirFS(b.config.Dir)))
+			crashed := b.crashedDir()
 			b.stop()
 			b.config.Dir = crashed
 			reports := []*recovery.Report{must(repair.ReadReport(crashed))}
 			plan := must(recovery.NewPlan(reports, nil, kv.RevisionOfTime(time.Now())))
-			if want := a.list(0).Revision; plan.Map.System.Gap.After != want {
-				t.Errorf("the gap is %+v, want it after %v", plan.Map.System.Gap, want)
-			}
 			must(0, repair.ApplyPlan(crashed, plan))
 			if isRolledBack {
 				a.restartIn(old)
 				b.start().startOver("restored or replaced")
 				return
 			}
-			b.start()
-			virtual.Wait(15 * time.Second) // it starts over by itself
-			if got := b.list(0); len(got.KVs) != 2 {
+			if got := b.start().list(0); len(got.KVs) != 2 {
 				t.Errorf("it has %v", got.KVs)
 			}
 		})

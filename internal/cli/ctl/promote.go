@@ -230,10 +230,6 @@ func describeFence(r *follow.Result) string {
 }
 
 func describeLoss(r *follow.Result) string {
-	if r.Loss.Recovered {
-		return "may be lost: the source's last changes of keys, leases and users. How many is " +
-			"unknown, since a recovery has raised the revision here"
-	}
 	text := fmt.Sprintf("may be lost: all that the source wrote after revision %d",
 		int64(r.Revision))
 	if seen := r.Loss.SourceRevision; seen > r.Revision {

@@ -67,8 +67,6 @@ type Shard struct {
 // Gap has the revisions whose writes a recovery may have lost: those above After, and below Until.
 type Gap struct {
 	After, Until kv.Revision
-	// Skipped is how far Until is above the last revision that a survivor knew.
-	Skipped kv.Revision `json:",omitempty"`
 }
 
 // Hides reports whether a client that resumes a watch at a revision may have seen a lost write.

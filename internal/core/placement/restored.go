@@ -104,7 +104,7 @@ func (m *Map) ChooseRaise(to map[kv.ShardID]kv.Revision) Map {
 
 func (g *Gap) extendTo(until kv.Revision) {
 	if g.Until != 0 && g.Until < until {
-		g.Until, g.Skipped = until, g.Skipped+until-g.Until
+		g.Until = until
 	}
 }
 

@@ -98,7 +98,7 @@ func (p *Plan) keepOnly(own []Shard, e engine.Engine, log *raftlog.Log, dir repl
 // regroup writes into b the first state of a shard's new Raft group.
 func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
 	rev := p.Revision
-	if s.Shard.IsTenant() {
+	if s.Shard.IsTenant() || s.Follows {
 		rev = s.Revision
 	}
 	if s.State == Empty {

@@ -41,6 +41,8 @@ type Shard struct {
 	Last   raftlog.Position `json:"last"`
 	// Revision is the one after which a tenant continues.
 	Revision kv.Revision `json:"revision,omitempty"`
+	// Follows means that the shard keeps its revision instead: see KeepsRevision.
+	Follows bool `json:"follows,omitempty"`
 }
 
 // State says how much of a shard's data is left.
@@ -74,6 +76,13 @@ func Skip(last, floor kv.Revision) kv.Revision {
 		return floor
 	}
 	return last + RevisionsSkipped
+}
+
+// KeepsRevision reports whether a replica skips no revisions. A standby's are its source's, so it
+// goes on as after a restart. The default tenant's shard may have missed a promotion that the system
+// shard has recorded; system is nil if no replica of that is at hand.
+func KeepsRevision(r, system *replica.Replayed) bool {
+	return r.Follows && (r.Shard.IsTenant() || system == nil || system.Follows)
 }
 
 // Count returns how many recoveries a cluster has had, by the versions that its map has skipped.
@@ -129,8 +138,9 @@ type planner struct {
 	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
 	epoch        uint64
 	firstReplica kv.ReplicaID
-	// floor is that of Skip, and lastRevision the highest Report.Revision.
-	floor, lastRevision kv.Revision
+	// floor is that of Skip.
+	floor  kv.Revision
+	system *source
 }
 
 func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, error) {
@@ -140,6 +150,7 @@ func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, erro
 		return nil, ErrNoSystemShard
 	}
 	p := newPlanner(reports, old, floor)
+	p.system = system
 	p.add(system, kv.SystemShard, kv.Range{})
 	for _, s := range rankSources(sources, old) {
 		p.addNewestKeys(s)
@@ -157,7 +168,10 @@ func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, erro
 // markGap records from which revision on the default tenant may have lost writes. Complete
 // shards may be older copies, so the gap has at least the revisions that no survivor knows.
 func (p *planner) markGap(sources map[kv.ShardID]*source) {
-	gap := placement.Gap{Until: p.Revision, Skipped: p.Revision - p.lastRevision}
+	if p.Shards[1].Follows { // a standby has only this one
+		return
+	}
+	gap := placement.Gap{Until: p.Revision}
 	for id, s := range sources {
 		if !id.IsSystem() {
 			gap.After = max(gap.After, s.Revision)
@@ -186,7 +200,6 @@ func newPlanner(reports []*Report, old *placement.Map, floor kv.Revision) *plann
 	for _, r := range reports {
 		p.Reports[r.Identity.Node] = sum(r)
 		p.Revision = max(p.Revision, Skip(r.Revision, floor))
-		p.lastRevision = max(p.lastRevision, r.Revision)
 		p.lastShard, p.lastTenant = max(p.lastShard, r.LastShard), max(p.lastTenant, r.LastTenant)
 		p.logged[r.Identity.Node] = r.Logged
 		for _, rep := range r.Replicas {
@@ -283,5 +296,8 @@ func (p *planner) newGroup(s *source, id kv.ShardID, keys kv.Range) Shard {
 			placement.Replica{ID: d.NextReplica, Node: on.Node, Incarnation: on.Incarnation})
 		d.NextReplica++
 	}
-	return Shard{Descriptor: d, State: s.state, Source: s.Shard, Last: s.Last}
+	return Shard{
+		Descriptor: d, State: s.state, Source: s.Shard, Last: s.Last,
+		Follows: KeepsRevision(s.Replayed, p.system.Replayed),
+	}
 }

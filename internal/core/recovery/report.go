@@ -1,6 +1,8 @@
 package recovery
 
 import (
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -82,6 +84,21 @@ func (r *Report) NewerMap(m *placement.Map) *placement.Map {
 	}
 	return m
 }
+
+// Following returns the shards for whose replicas here KeepsRevision holds.
+func (r *Report) Following() map[kv.ShardID]bool {
+	var system *replica.Replayed
+	if i := slices.IndexFunc(r.Replicas, isOfSystemShard); i >= 0 {
+		system = &r.Replicas[i]
+	}
+	shards := map[kv.ShardID]bool{}
+	for _, rep := range r.Replicas {
+		shards[rep.Shard] = KeepsRevision(&rep, system)
+	}
+	return shards
+}
+
+func isOfSystemShard(r replica.Replayed) bool { return r.Shard == kv.SystemShard }
 
 func stopped(id *member.Identity) replica.Stopped {
 	return replica.Stopped{Node: id.Node, Incarnation: id.ReplicaIncarnation()}

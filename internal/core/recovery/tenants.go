@@ -57,16 +57,15 @@ func (p *planner) newestCatalog(system *source) *placement.Map {
 func (p *planner) addTenant(entry placement.Shard, s *source) {
 	shard := p.newGroup(s, entry.ID, kv.Range{})
 	shard.RangeEpoch = entry.Epoch
-	if s.state == Empty {
+	switch {
+	case s.state == Empty:
 		shard.Revision = p.Revision
 		if p.Revision != p.floor { // only the time's revision is above those of all tenants
 			shard.Revision += RevisionsUnknown
 		}
-	} else { // a complete tenant too, whose replicas may be older copies
+	case !shard.Follows: // a complete tenant too, whose replicas may be older copies
 		shard.Revision = Skip(s.Revision, p.floor)
-		entry.Gap = placement.Gap{
-			After: s.Revision, Until: shard.Revision, Skipped: shard.Revision - s.Revision,
-		}
+		entry.Gap = placement.Gap{After: s.Revision, Until: shard.Revision}
 	}
 	entry.Nodes, entry.Tenant = p.place(&shard.Descriptor, entry.Nodes), entry.Tenant.Recovered()
 	if s.state == Empty {

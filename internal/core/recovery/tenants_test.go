@@ -114,3 +114,25 @@ func TestLaterTenantsNeedNoPlan(t *testing.T) {
 		t.Errorf("from after the plan: %v; from before: %v", later, earlier)
 	}
 }
+
+func TestStandbyKeepsItsRevisions(t *testing.T) {
+	for _, isPromoted := range []bool{false, true} {
+		reports := reportsOf(t, replicas{at(1, "-", 5), at(kv.FirstTenant, "-", 7)})
+		r := reports[0]
+		r.LastTenant = kv.FirstTenant
+		for i := range r.Replicas {
+			r.Replicas[i].Follows = r.Replicas[i].Shard != kv.SystemShard || !isPromoted
+		}
+		p, err := NewPlanAlone(r, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hasGap := p.Map.System.Gap != placement.Gap{}
+		if p.Shards[1].Follows == isPromoted || hasGap != isPromoted || p.Tenants[0].Revision != 0 {
+			t.Errorf("promoted %v: %+v, with a gap: %v", isPromoted, p.All(), hasGap)
+		}
+		if shards := r.Following(); shards[1] == isPromoted || !shards[kv.FirstTenant] {
+			t.Errorf("promoted %v: without a plan, %v follow", isPromoted, shards)
+		}
+	}
+}

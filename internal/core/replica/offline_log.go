@@ -118,6 +118,19 @@ func LastRevision(e engine.Reader, g *raftlog.Group, shard kv.ShardID) (kv.Revis
 	return last, err
 }
 
+// lastMode returns a shard's mode after all entries of its log, which may be nil.
+func lastMode(e engine.Reader, g *raftlog.Group, st *state) (wire.ModeState, error) {
+	mode, err := loadMode(e, st.desc.Shard)
+	last := mode.ModeState
+	return last, errors.Join(err, eachUnapplied(g, st, kindFollow, func(_ uint64, b []byte) error {
+		_, req, err := decodeFollow(b)
+		if (req.Op == wire.FollowSet || req.Op == wire.FollowPush) && req.Epoch > last.Epoch {
+			last = req.ModeState
+		}
+		return err
+	}))
+}
+
 // lastOfBatch returns the last revision of an effect whose first is rev. An effect that cannot be
 // decoded has no other: the replica stops when it comes to apply it.
 func lastOfBatch(rev kv.Revision, effect []byte) kv.Revision {

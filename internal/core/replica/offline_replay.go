@@ -35,6 +35,8 @@ type Replayed struct {
 	Written raftlog.Position `json:"written"`
 	// Revision is at least that of the last write.
 	Revision kv.Revision `json:"revision"`
+	// Follows means that the shard is a standby's, so its revisions are those of the source.
+	Follows bool `json:"follows,omitempty"`
 	// Unborn means that only the replay splits the shard off. The positions are its parent's.
 	Unborn bool `json:"unborn,omitempty"`
 	// Partial means that the data may not be what Written says. The replay has stopped before a
@@ -78,14 +80,16 @@ func (s Stopped) Preview(e engine.Reader, logs map[kv.ShardID]*raftlog.Group) ([
 	p := replay{
 		Stopped: s, engine: memory.New(), logs: map[kv.ShardID]*raftlog.Group{}, preview: true,
 	}
-	b := p.engine.NewBatch()
+	b, follows := p.engine.NewBatch(), map[kv.ShardID]bool{}
 	for _, st := range own {
 		shard := st.desc.Shard
 		g, err := usableLog(logs[shard], st)
 		if p.logs[shard] = g; g != nil {
 			st.applied.Revision, err = LastRevision(e, g, shard)
 		}
-		err = errors.Join(err, putDescriptor(b, st.desc),
+		mode, unread := lastMode(e, g, &st)
+		follows[shard] = mode.Mode.Replays()
+		err = errors.Join(err, unread, putDescriptor(b, st.desc),
 			putApplied(b, shard, keyspace.KindApplied, st.applied), copyKey(b, e, takenKey(shard)),
 			copyKey(b, e, keyspace.NodeShardKey(keyspace.KindRemoved, shard)))
 		if err != nil {
@@ -95,7 +99,11 @@ func (s Stopped) Preview(e engine.Reader, logs map[kv.ShardID]*raftlog.Group) ([
 	if err := b.Commit(); err != nil {
 		return nil, err
 	}
-	return p.run()
+	left, err := p.run()
+	for i := range left {
+		left[i].Follows = follows[left[i].Shard]
+	}
+	return left, err
 }
 
 func copyKey(to engine.Batch, from engine.Reader, key []byte) error {

@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -130,12 +129,6 @@ func SkipRevisions(e engine.Reader, log *raftlog.Log, shard kv.ShardID, rev kv.R
 		return err
 	}
 	return appendAlone(log, shard, appendEffect([]byte{kindEffects}, effect{rev: rev}))
-}
-
-// IsPrimary reports whether a stored replica takes writes: it is neither fenced nor a standby's.
-func IsPrimary(e engine.Reader, shard kv.ShardID) (bool, error) {
-	mode, err := loadMode(e, shard)
-	return mode.Mode == wire.ModePrimary, err
 }
 
 // appendAlone appends an entry to the log of a shard's single replica.

@@ -119,6 +119,8 @@ type orphanage struct {
 	floor kv.Revision
 	// unshared are the shards that have their only replica here, and so need no recovery.
 	unshared []replica.Replayed
+	// follows has the shards that skip no revisions: see recovery.KeepsRevision.
+	follows map[kv.ShardID]bool
 }
 
 func findOrphans(
@@ -150,6 +152,7 @@ func findOrphans(
 		return o, err
 	}
 	o.markUnfilled(replayed)
+	o.follows = replayed.Following()
 	for _, s := range o.Shards {
 		s.Tenant = o.known.TenantName(s.ID)
 		d := o.described[s.ID]
@@ -351,6 +354,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		case !s.Chosen:
 		case s.ID == kv.SystemShard:
 			err = o.reviveSystem(b, e, log)
+		case o.follows[s.ID]:
 		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
 			last := recovery.Skip(s.Revision, o.floor)
 			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
@@ -371,9 +375,9 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 // the directory is an older copy, no other node has their later ones.
 func (o *orphanage) skipUnshared(e engine.Reader, log *raftlog.Log) error {
 	for _, r := range o.unshared {
-		isPrimary, err := replica.IsPrimary(e, r.Shard) // a standby has its source's revisions
+		var err error
 		switch {
-		case err != nil || !isPrimary:
+		case o.follows[r.Shard]:
 		case r.Shard == kv.SystemShard:
 			err = o.skipOracle(e, log)
 		case replica.CheckNoSplit(e, log, r.Shard) == nil:
