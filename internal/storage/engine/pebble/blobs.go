@@ -41,12 +41,6 @@ func (b *blobFiles) remove(number uint64) {
 	delete(b.numbers, number)
 }
 
-func (b *blobFiles) has(number uint64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.numbers[number]
-}
-
 // list returns all numbers, ascending.
 func (b *blobFiles) list() []uint64 {
 	b.mu.Lock()

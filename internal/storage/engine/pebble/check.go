@@ -85,21 +85,21 @@ func (e *Engine) path(number uint64, suffix string) string {
 	return e.options.FS.PathJoin(e.dir, fmt.Sprintf("%06d%s", number, suffix))
 }
 
-// checkFile reads a whole table or blob file. If it disappears meanwhile, it was
-// compacted. If it was missing before, CheckLevels will notice.
+// checkFile reads a whole table or blob file. One that a compaction has deleted passes.
 func (e *Engine) checkFile(path string) error {
 	number, _ := fileNumber(e.options.FS.PathBase(path))
 	err := e.checkBlocks(path)
 	if sum, ok := e.noting.ledger.get(number); ok && err == nil {
 		err = e.compareTable(path, sum, true)
 	}
-	switch {
-	case !errors.Is(err, fs.ErrNotExist):
+	if !errors.Is(err, fs.ErrNotExist) {
 		return err
-	case e.noting.blobs.has(number):
+	}
+	live, err := e.livePaths()
+	if slices.Contains(live, path) {
 		return damageAt(path, 0, "the file is missing")
 	}
-	return nil
+	return err
 }
 
 // checkBlocks verifies the blocks of a table or a blob file.

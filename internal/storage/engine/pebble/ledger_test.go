@@ -238,3 +238,19 @@ func TestRemovedTablesAreNotUnlisted(t *testing.T) {
 		t.Errorf("%d tables are unlisted, want the one that exists", n)
 	}
 }
+
+func TestTableThatVanishesIsDamage(t *testing.T) {
+	disk := diskOf(t, chained(t))
+	e := mustOpen(t, Options{FS: disk, ReadOnly: true})
+	defer func() { noErr(t, e.Close()) }()
+	files, err := e.Files()
+	noErr(t, err)
+	for _, file := range files {
+		noErr(t, disk.Remove(file.Path))
+		wantNamed(t, file.Path, file.Check())
+	}
+	if len(files) == 0 {
+		t.Error("the engine has no tables")
+	}
+	noErr(t, e.checkFile(e.path(999_999, tableSuffix))) // as if it was compacted
+}

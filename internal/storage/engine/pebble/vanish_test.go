@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// vanishing is an engine with one table, whose file is gone when it is opened next after
-// skip other times.
+// vanishing is an engine with one table, which a compaction replaces when its file is opened next
+// after skip other times.
 func vanishing(t *testing.T) (e *Engine, table uint64, vanish func(skip int)) {
 	t.Helper()
 	path, left := "", -1
@@ -20,6 +20,8 @@ func vanishing(t *testing.T) (e *Engine, table uint64, vanish func(skip int)) {
 		if left--; left != -1 {
 			return nil
 		}
+		fill(t, e, 2, 100, []byte("v"))
+		noError(t, e.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 		return &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	}))})
 	fill(t, e, 2, 100, []byte("v"))
