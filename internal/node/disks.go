@@ -106,23 +106,23 @@ func (d *disks) unwritable() string {
 	return *cmp.Or(d.log.unwritable.Load(), d.engine.unwritable.Load(), new(""))
 }
 
-// proveDisk writes to a part of the directory now and then, and creates a file there, until the
-// node stops. A disk that has failed stops the node. Any other error may be mended while it runs.
-func (r *resources) proveDisk(d *disk, part string) {
+// proveDisk writes to the first of some folders of the directory now and then, and creates a file
+// in each in turn, until the node stops. A disk that has failed stops the node. Any other error may
+// be mended while it runs.
+func (r *resources) proveDisk(d *disk, folders ...string) {
+	part, turn := folders[0], 0
 	durable := part != datadir.LogDir || r.cfg.Durability != DurabilityOS
 	for hasFailed := false; sleep(r.stopping, health.ProofInterval); {
 		err := d.prove(func() error { return r.dir.CheckWritable(part, durable) })
 		if err == nil {
-			err = r.dir.CheckCreates(part)
-		}
-		if err == nil && part == datadir.EngineDir {
-			err = r.dir.CheckCreates("")
+			err = r.dir.CheckCreates(folders[turn])
 		}
 		switch {
 		case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
 			r.fail(fmt.Errorf("data: %w", err))
 		case err == nil:
 			d.unwritable.Store(nil)
+			turn = (turn + 1) % len(folders)
 		case hasFailed: // a single error may be a moment with too many open files
 			d.unwritable.Store(new(brief(err)))
 		}

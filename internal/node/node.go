@@ -239,7 +239,7 @@ func (n *Node) run() {
 	n.running.Go(n.monitor.run)
 	n.running.Go(n.monitor.compareFirst)
 	n.running.Go(func() { n.proveDisk(&n.disks.log, datadir.LogDir) })
-	n.running.Go(func() { n.proveDisk(&n.disks.engine, datadir.EngineDir) })
+	n.running.Go(func() { n.proveDisk(&n.disks.engine, datadir.EngineDir, datadir.IngestDir, "") })
 	n.running.Go(n.announceActivity)
 	n.running.Go(n.tickLedger)
 	n.running.Go(n.forgetEndedLeases)

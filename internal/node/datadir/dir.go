@@ -16,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/fsync"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
@@ -25,6 +26,7 @@ const (
 	DescriptionFile = "node.json"
 	LockFile        = "LOCK"
 	EngineDir       = "engine"
+	IngestDir       = EngineDir + "/" + engine.IngestDir
 	LogDir          = "log"
 	// unfinished is the suffix of a file that is being written.
 	unfinished = ".new"

@@ -1,5 +1,8 @@
 package engine
 
+// IngestDir is the folder in an engine's directory in which the tables of a snapshot are written.
+const IngestDir = "ingest"
+
 // File is a file of an engine. A compaction may delete it at any time.
 type File struct {
 	Path  string

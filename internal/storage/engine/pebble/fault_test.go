@@ -124,7 +124,7 @@ func TestIngestCrash(t *testing.T) {
 		testIngestCrash(t, func(op errorfs.Op) (crash bool, err error) {
 			// A crash beside a link would deadlock in vfs.MemFS; these are
 			// all operations of one goroutine.
-			return strings.Contains(op.Path, "/"+ingestDir+"/"), nil
+			return strings.Contains(op.Path, "/"+engine.IngestDir+"/"), nil
 		})
 	})
 	t.Run("copying", func(t *testing.T) {
@@ -193,7 +193,7 @@ func checkImages(t *testing.T, images []*vfs.MemFS) {
 			t.Errorf("crash %d left %s", i, got)
 		}
 		noError(t, left.Check())
-		files, err := image.List(image.PathJoin(testDir, ingestDir))
+		files, err := image.List(image.PathJoin(testDir, engine.IngestDir))
 		noError(t, err)
 		if len(files) > 0 {
 			t.Errorf("crash %d left the files %s", i, files)
@@ -213,7 +213,7 @@ func TestIngestFails(t *testing.T) {
 		var countdown atomic.Int64
 		countdown.Store(1 << 60)
 		e := ingestEngine(t, vfs.NewMem(), func(op errorfs.Op) error {
-			ours := strings.Contains(op.Path, "/"+ingestDir+"/")
+			ours := strings.Contains(op.Path, "/"+engine.IngestDir+"/")
 			if ours && op.Kind.ReadOrWrite() == errorfs.OpIsWrite &&
 				op.Kind != errorfs.OpRemove && countdown.Add(-1) == 0 {
 				return errorfs.ErrInjected
@@ -234,7 +234,7 @@ func TestIngestFails(t *testing.T) {
 		if got := state(t, e); got != want {
 			t.Errorf("operation %d: %v, then %s", i, err, got)
 		}
-		files, err := e.options.FS.List(e.options.FS.PathJoin(testDir, ingestDir))
+		files, err := e.options.FS.List(e.options.FS.PathJoin(testDir, engine.IngestDir))
 		noError(t, err)
 		if len(files) > 0 {
 			t.Errorf("operation %d left the files %s", i, files)

@@ -35,7 +35,8 @@ func TestIngestWritesBackEarly(t *testing.T) {
 	var writeBacks atomic.Int64
 	// Only files of the operating system are written back in parts.
 	files := errorfs.Wrap(vfs.Default, hook(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileSyncTo && filepath.Base(filepath.Dir(op.Path)) == ingestDir {
+		ours := filepath.Base(filepath.Dir(op.Path)) == engine.IngestDir
+		if op.Kind == errorfs.OpFileSyncTo && ours {
 			writeBacks.Add(1)
 		}
 		return nil
@@ -63,7 +64,7 @@ func TestIngestFinishFails(t *testing.T) {
 		var fails atomic.Bool
 		disk := vfs.NewMem()
 		e := ingestEngine(t, disk, func(op errorfs.Op) error {
-			ours := filepath.Base(filepath.Dir(op.Path)) == ingestDir
+			ours := filepath.Base(filepath.Dir(op.Path)) == engine.IngestDir
 			if ours && fails.Load() && op.Kind == kind {
 				return errorfs.ErrInjected
 			}
@@ -80,7 +81,7 @@ func TestIngestFinishFails(t *testing.T) {
 		}
 		noError(t, in.Abort())
 		fails.Store(false)
-		files, err := disk.List(disk.PathJoin(testDir, ingestDir))
+		files, err := disk.List(disk.PathJoin(testDir, engine.IngestDir))
 		noError(t, err)
 		if got := state(t, e); got != stateBefore || len(files) > 0 {
 			t.Errorf("%s: it leaves %s and the files %s", name, got, files)
@@ -96,7 +97,7 @@ func TestUningestedTablesGoFirst(t *testing.T) {
 	e, err := Open("db", Options{FS: mem})
 	noError(t, err)
 	noError(t, e.Close())
-	left := mem.PathJoin("db", ingestDir, "1.sst")
+	left := mem.PathJoin("db", engine.IngestDir, "1.sst")
 	f, err := mem.Create(left, vfs.WriteCategoryUnspecified)
 	noError(t, err)
 	noError(t, f.Close())

@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	ingestDir = "ingest"
 	// tableBytesDefault is the size at which an ingest starts another table.
 	tableBytesDefault = 64 << 20
 	// tableLevel is where tables are meant to end up; it sets their blocks
@@ -94,7 +93,7 @@ func (t *tables) open() error {
 	}
 	o := t.engine.options
 	base := fmt.Sprintf("%s-%04d.sst", t.name, len(t.paths))
-	path := o.FS.PathJoin(t.engine.dir, ingestDir, base)
+	path := o.FS.PathJoin(t.engine.dir, engine.IngestDir, base)
 	file, err := o.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -180,7 +179,8 @@ func (t *tables) abort() error {
 // dropUningested removes the tables that a crash has left of an ingest, before Pebble is opened.
 // That writes, and they may fill the disk.
 func (e *Engine) dropUningested() error {
-	names, _ := e.options.FS.List(e.options.FS.PathJoin(e.dir, ingestDir)) // it may not exist
+	folder := e.options.FS.PathJoin(e.dir, engine.IngestDir)
+	names, _ := e.options.FS.List(folder) // it may not exist
 	if len(names) == 0 || e.options.ReadOnly {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (e *Engine) dropUningested() error {
 
 // resetIngestDir makes an empty directory for tables.
 func (e *Engine) resetIngestDir() error {
-	path := e.options.FS.PathJoin(e.dir, ingestDir)
+	path := e.options.FS.PathJoin(e.dir, engine.IngestDir)
 	if err := e.options.FS.RemoveAll(path); err != nil {
 		return wrap(err, "empty "+path)
 	}

@@ -165,7 +165,7 @@ func (e *Engine) makeDir() error {
 		}
 		missing = append(missing, path)
 	}
-	ingests := e.FS.PathJoin(e.dir, ingestDir)
+	ingests := e.FS.PathJoin(e.dir, engine.IngestDir)
 	err := errors.Join(e.FS.RemoveAll(ingests), e.WaitingFS.MkdirAll(ingests, 0o755))
 	if err != nil {
 		return fmt.Errorf("rocksdb: make %s: %w", ingests, err)

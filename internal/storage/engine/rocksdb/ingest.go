@@ -17,7 +17,6 @@ import (
 )
 
 const (
-	ingestDir = "ingest"
 	// ingestBatchBytes is the maximum size of an ingest that is one batch. A larger one
 	// is written to tables, beside the memtables.
 	ingestBatchBytes = 256 << 10
@@ -174,7 +173,7 @@ func (t *tables) open() error {
 		return nil
 	}
 	base := fmt.Sprintf("%s-%04d.sst", t.name, len(t.paths))
-	path := t.engine.FS.PathJoin(t.engine.dir, ingestDir, base)
+	path := t.engine.FS.PathJoin(t.engine.dir, engine.IngestDir, base)
 	name := C.CString(path)
 	defer C.free(unsafe.Pointer(name))
 	if err := t.engine.enter(); err != nil {
