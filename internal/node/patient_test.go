@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // patient is the cluster of a drill. Each of its nodes has a zone and a disk of its own.
@@ -205,6 +206,14 @@ func (p *patient) replaceThird() {
 }
 
 // rebuildThird is `miruvor rebuild`. No other node may be rebuilt before.
+// stopDamagedThird returns once the other nodes have missed it.
+func (p *patient) stopDamagedThird() {
+	p.awaitVerdict("the damage", func(v *verdict.Verdict) bool { return v.Has(health.FileDamaged) })
+	virtual.Wait(3 * time.Second) // they ask for its facts each second
+	p.stop(2)
+	virtual.Wait(10 * time.Second)
+}
+
 func (p *patient) rebuildThird() {
 	p.awaitVerdict("a refusal", func(v *verdict.Verdict) bool { return v.MayRebuild(2) != nil })
 	p.stop(2)

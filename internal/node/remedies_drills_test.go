@@ -28,6 +28,7 @@ const unsaid = ""
 var (
 	hangs    = faultfs.Fault{Ops: faultfs.Write | faultfs.Sync, Delay: time.Hour}
 	disowned = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.EACCES}
+	noIngest = faultfs.Fault{Ops: faultfs.Create, Files: datadir.IngestDir, Errno: syscall.EACCES}
 	noInodes = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.ENOSPC}
 	rots     = faultfs.Fault{Ops: faultfs.Read, Files: datadir.DescriptionFile, To: 1, Flip: 1}
 )
@@ -96,6 +97,12 @@ var diskDrills = []drill{
 		inject(disowned, 2), (*patient).mend,
 	},
 	{
+		"no folder for snapshots",
+		kinds{health.DiskUnwritable},
+		"Give the directory back",
+		inject(noIngest, 2), (*patient).mend,
+	},
+	{
 		"no inodes",
 		kinds{health.DiskUnwritable},
 		"free inodes",
@@ -106,6 +113,12 @@ var diskDrills = []drill{
 		kinds{health.FileDamaged},
 		"stop it, and run miruvor rebuild",
 		inject(rots, 2), (*patient).rebuildThird,
+	},
+	{
+		"damage outlasts a stop",
+		kinds{health.FileDamaged, health.NodeDown},
+		"run miruvor rebuild",
+		steps(inject(rots, 2), (*patient).stopDamagedThird), (*patient).rebuildStopped,
 	},
 	{
 		"damage on most nodes",

@@ -51,6 +51,8 @@ type Report struct {
 	Freezes bool
 	// Failure is set if its last process has stopped by itself.
 	Failure Reason
+	// Damage is that of its last facts, if it is missing.
+	Damage string
 }
 
 // Cluster is what one node knows of all.

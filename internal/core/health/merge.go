@@ -40,13 +40,18 @@ func Merge(answers []kv.StatusAnswer) (found Findings) {
 	return found.withoutSymptoms().sorted()
 }
 
-// findCut finds a node that is cut off from half of those that run, or more. Two nodes are cut off
-// from each other if each takes the other for down. After a restart, only one of them does.
+// AreCutOff reports whether each of two running nodes takes the other for down. After a restart,
+// only one of them does.
+func AreCutOff(a, b *kv.StatusAnswer) bool {
+	return Findings(a.Status.Findings).Has(b.Node, NodeDown) &&
+		Findings(b.Status.Findings).Has(a.Node, NodeDown)
+}
+
+// findCut finds a node that is cut off from half of those that run, or more.
 func findCut(node *kv.StatusAnswer, running []*kv.StatusAnswer) (_ kv.Finding, isCut bool) {
 	var beyond []string
 	for _, other := range running {
-		if Findings(other.Status.Findings).Has(node.Node, NodeDown) &&
-			Findings(node.Status.Findings).Has(other.Node, NodeDown) {
+		if AreCutOff(node, other) {
 			beyond = append(beyond, kv.NodeName(other.Node, other.Status.Name))
 		}
 	}

@@ -151,7 +151,9 @@ func (m *Monitor) Cluster(in *Measured, own Facts) *Cluster {
 			r.Facts = &own
 		} else if l.isMissing() {
 			r.Missing, r.Connected, r.Failure = true, l.ignored > outageRounds, l.failure.Reason
-			r.Freezes = l.facts != nil && l.facts.Paused >= starvedMin
+			if l.facts != nil {
+				r.Freezes, r.Damage = l.facts.Paused >= starvedMin, l.facts.Data.Damage
+			}
 		} else {
 			r.Facts, r.Smooth = l.facts, l.works && l.outages.repeats(1) == 0
 			r.Failure = l.failure.Reason

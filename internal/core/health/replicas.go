@@ -70,16 +70,25 @@ func findUnsoundData(c *Cluster) (found Findings) {
 			})
 		}
 		if data.Damage != "" {
-			found = append(found, kv.Finding{
-				Kind: FileDamaged, Node: r.Node, Severity: kv.SeverityFailed,
-				Cause: r.Name + " has a damaged file: " + data.Damage,
-				Remedy: "It fails when it needs that data, or at its next start. Check its disk, " +
-					"stop it, and run miruvor rebuild. If most nodes have such a file, stop " +
-					"none: take a backup now, and restore it.",
-			})
+			found = append(found, damaged(r, data.Damage))
+		}
+	}
+	for _, r := range c.Reports {
+		if r.Damage != "" && r.Failure == "" {
+			found = append(found, damaged(&r, r.Damage))
 		}
 	}
 	return found
+}
+
+func damaged(r *Report, damage string) kv.Finding {
+	return kv.Finding{
+		Kind: FileDamaged, Node: r.Node, Severity: kv.SeverityFailed,
+		Cause: r.Name + " has a damaged file: " + damage,
+		Remedy: "It fails when it needs that data, or at its next start. Check its disk, stop " +
+			"it, and run miruvor rebuild. If most nodes have such a file, stop none: take a " +
+			"backup now, and restore it.",
+	}
 }
 
 func differs(r *Report, shard kv.ShardID) kv.Finding {

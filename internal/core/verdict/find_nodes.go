@@ -62,6 +62,7 @@ var ErrOtherCluster = errors.New("a node of another cluster answers")
 // findDown reports a node that does not run.
 func (v *Verdict) findDown(n *Node, reason string) {
 	needy := v.shardsThatNeed(n.ID)
+	isBroken := v.Faults.Has(n.ID, health.NodeFailed) || v.Faults.Has(n.ID, health.FileDamaged)
 	replaces := v.SystemShardDown() == "" // its leader decides on that
 	switch {
 	case n.DeclaredLost && !n.Leaving:
@@ -84,7 +85,7 @@ func (v *Verdict) findDown(n *Node, reason string) {
 		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
 		v.advise("If it was recovered or restored there, stop the nodes of this cluster, and let " +
 			"them join it. Otherwise start it with its own settings and data directory.")
-	case v.Faults.Has(n.ID, health.NodeFailed) && len(needy) == 0: // which has the remedy
+	case isBroken && len(needy) == 0: // its fault has the remedy
 		v.report(health.NodeDown, n.ID, "%s is down%s", n.Name, reason)
 	case v.Faults.Has(n.ID, health.LinkMTU): // which has the remedy too
 		v.report(health.NodeDown, n.ID, "%s does not answer%s", n.Name, reason)

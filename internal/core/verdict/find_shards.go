@@ -1,9 +1,11 @@
 package verdict
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -24,15 +26,41 @@ const adviceEmpty = "If this lasts, too many nodes have begun without their data
 // findSystemShard reports that the system shard can't be used, if that stops all keys: several
 // shards take their revisions from it.
 func (v *Verdict) findSystemShard() {
-	if !slices.ContainsFunc(v.Shards, func(s Shard) bool {
-		return len(s.Keys().Start)+len(s.Keys().End) > 0 && s.ID != kv.SystemShard
-	}) {
+	if !slices.ContainsFunc(v.Shards, needsSystemShard) {
 		return
 	}
 	if reason := v.SystemShardDown(); reason != "" {
 		v.report(ShardDown, 0, "no key can be read or written: %s", reason)
 		v.adviseOnMajority()
 	}
+}
+
+// needsSystemShard reports whether a shard is one of several, and so assigns no revisions itself.
+func needsSystemShard(s Shard) bool {
+	return len(s.Keys().Start)+len(s.Keys().End) > 0 && s.ID != kv.SystemShard
+}
+
+// findCutShards reports the shards whose leaders get no revisions, and returns whether there are
+// none.
+func (v *Verdict) findCutShards(answers []kv.StatusAnswer) (serves bool) {
+	system := cmp.Or(v.systemShard(), new(Shard))
+	oracle := answerOf(answers, system.Leader)
+	if oracle == nil {
+		return true
+	}
+	var cut []kv.ShardID
+	for _, s := range v.Shards {
+		leader := answerOf(answers, s.Leader)
+		if needsSystemShard(s) && leader != nil && health.AreCutOff(leader, oracle) {
+			cut = append(cut, s.ID)
+		}
+	}
+	if len(cut) > 0 {
+		v.report(ShardDown, 0, "%s can't be written: the leader is cut off from %s, which "+
+			"leads the system shard", v.nameShards(cut), system.LeaderName)
+		v.advise("Mend the network between the nodes.")
+	}
+	return len(cut) == 0
 }
 
 // SystemShardDown says why the system shard can't be used, "" if it can. If no node has

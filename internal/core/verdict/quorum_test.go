@@ -121,3 +121,26 @@ func TestMajorityThatCannotWrite(t *testing.T) {
 		}
 	}
 }
+
+// A leader with a majority of its own still needs the system shard's for its revisions.
+func TestLeaderCutOffFromTheSystemShard(t *testing.T) {
+	for _, isMutual := range []bool{false, true} {
+		s, second := newScene(3), kv.ShardStatus{ID: 2, Leader: 3, Start: []byte("m")}
+		for node := 1; node <= 3; node++ {
+			status := &s.answers[node-1].Status
+			status.Node, status.Ready = kv.NodeID(node), true
+			status.Nodes = []kv.NodeStatus{{ID: status.Node}}
+			status.Shards = append(status.Shards, second)
+			s.at(node, 1).End = []byte("m")
+		}
+		s.answers = s.answers[:3]
+		s.at(3, 2).Replicas = s.at(1, 1).Replicas
+		s.answers[0].Status.Findings = []kv.Finding{{Kind: health.NodeDown, Node: 3}}
+		if isMutual {
+			s.answers[2].Status.Findings = []kv.Finding{{Kind: health.NodeDown, Node: 1}}
+		}
+		if v := Judge(nil, s.reports()); v.Serves == isMutual || v.Has(ShardDown) != isMutual {
+			t.Errorf("mutual %v: serves: %v, with %v", isMutual, v.Serves, v.Findings)
+		}
+	}
+}

@@ -53,6 +53,7 @@ func Judge(m *placement.Map, r *placement.Reports) *Verdict {
 func (v *Verdict) findAll(answers []kv.StatusAnswer) {
 	v.findSystemShard()
 	v.Serves = v.findShards()
+	v.Serves = v.findCutShards(answers) && v.Serves
 	v.findTenants(answers)
 	if text := MayBeOld(v.Shards); text != "" {
 		v.report(ShardDown, 0, "%s", text)
