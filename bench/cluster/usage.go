@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -137,25 +139,56 @@ func (c *Cluster) bytesWithout(folders ...string) (int64, error) {
 	return sum, nil
 }
 
+// Memory is what a process holds, in bytes. Own leaves out mapped files, such as its program.
+type Memory struct{ Resident, Own int64 }
+
+func (p *process) memory() (Memory, error) {
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
+	var size, resident, shared int64
+	if err == nil {
+		_, err = fmt.Sscan(string(statm), &size, &resident, &shared)
+	}
+	page := int64(os.Getpagesize())
+	return Memory{resident * page, (resident - shared) * page}, err
+}
+
 // Resident is what each process of the cluster holds in memory, in bytes.
-func (c *Cluster) Resident() ([]int64, error) {
-	var list []int64
+func (c *Cluster) Resident() (list []int64, _ error) {
 	for _, p := range c.processes {
-		statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
+		m, err := p.memory()
 		if err != nil {
 			return nil, err
 		}
-		fields := bytes.Fields(statm)
-		if len(fields) < 2 {
-			return nil, fmt.Errorf("cluster: statm of %d fields", len(fields))
-		}
-		pages, err := strconv.ParseInt(string(fields[1]), 10, 64)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, pages*int64(os.Getpagesize()))
+		list = append(list, m.Resident)
 	}
 	return list, nil
+}
+
+// WatchMemory looks at all processes four times a second, until end returns the most that one held.
+func (c *Cluster) WatchMemory() (end func() (Memory, error)) {
+	var most Memory
+	var failure error
+	var watching sync.WaitGroup
+	ended := make(chan struct{})
+	watching.Go(func() {
+		for ticks := time.Tick(time.Second / 4); ; {
+			for _, p := range c.processes {
+				m, err := p.memory()
+				most = Memory{max(most.Resident, m.Resident), max(most.Own, m.Own)}
+				failure = cmp.Or(failure, err)
+			}
+			select {
+			case <-ticks:
+			case <-ended:
+				return
+			}
+		}
+	})
+	return func() (Memory, error) {
+		close(ended)
+		watching.Wait()
+		return most, failure
+	}
 }
 
 // PeakResident is the most that any one process of the cluster has held in memory, in bytes.

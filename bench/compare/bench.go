@@ -100,17 +100,11 @@ func (b *bench) rounds(ctx context.Context) error {
 // sizes has the report say what the nodes take.
 func (b *bench) sizes() error {
 	for _, s := range b.servers {
-		var size report.Size
-		resident, err := s.Resident()
-		for _, bytes := range resident {
-			size.MemoryBytes += bytes
-		}
-		disk, err2 := s.DiskBytes()
-		if err := errors.Join(err, err2); err != nil {
+		disk, err := s.DiskBytes()
+		if err != nil {
 			return err
 		}
-		size.DiskBytes = disk
-		b.report.Sizes = append(b.report.Sizes, size)
+		b.report.Sizes = append(b.report.Sizes, report.Size{DiskBytes: disk})
 	}
 	return nil
 }
@@ -144,11 +138,16 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 	if err != nil {
 		return report.Sample{}, err
 	}
+	endWatch := s.WatchMemory()
 	result, err := s.client.Run(ctx, b.scaled(w, s), b.options.measured.length)
-	if err != nil {
+	memory, unread := endWatch()
+	if err := errors.Join(err, unread); err != nil {
 		return report.Sample{}, err
 	}
 	count := float64(result.Latency.Count())
+	if w.IsIdle() {
+		count = result.Elapsed.Seconds()
+	}
 	if count == 0 {
 		return report.Sample{}, errors.New("no answer in the slice")
 	}
@@ -164,16 +163,18 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 	}
 	other := after.machine - before.machine - server - result.ClientCPU
 	return report.Sample{
-		PerSecond:    result.PerSecond(),
-		P50us:        micros(result.Latency.Quantile(0.50)),
-		P99us:        micros(result.Latency.Quantile(0.99)),
-		ServerCPUus:  micros(server) / count,
-		ClientCPUus:  micros(result.ClientCPU) / count,
-		OtherCPUs:    max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
-		BusiestCPUus: micros(busiest) / count,
-		Timeouts:     int(result.Timeouts.Load()),
-		Failures:     int(result.Failures.Load()),
-		LinkSample:   b.options.linkSample(before, loaded, count),
+		PerSecond:     result.PerSecond(),
+		P50us:         micros(result.Latency.Quantile(0.50)),
+		P99us:         micros(result.Latency.Quantile(0.99)),
+		ServerCPUus:   micros(server) / count,
+		ClientCPUus:   micros(result.ClientCPU) / count,
+		ResidentBytes: float64(memory.Resident),
+		OwnBytes:      float64(memory.Own),
+		OtherCPUs:     max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
+		BusiestCPUus:  micros(busiest) / count,
+		Timeouts:      int(result.Timeouts.Load()),
+		Failures:      int(result.Failures.Load()),
+		LinkSample:    b.options.linkSample(before, loaded, count),
 	}, err
 }
 

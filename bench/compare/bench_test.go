@@ -99,7 +99,11 @@ func TestSlicesAlternate(t *testing.T) {
 		} {
 			// Nodes that sleep may have cost a tick.
 			got := row.Results[i].Median
-			got.ServerCPUus, got.BusiestCPUus, got.OtherCPUs = 0, 0, 0
+			got.ServerCPUus, got.BusiestCPUus, got.OtherCPUs, got.RelativeCPU = 0, 0, 0, 0
+			if got.OwnBytes == 0 || got.ResidentBytes <= got.OwnBytes {
+				t.Errorf("%s: the memory of %+v", row.Name, got)
+			}
+			got.ResidentBytes, got.OwnBytes = 0, 0
 			if got != want || len(row.Results[i].Rounds) != 2 {
 				t.Errorf("%s: %+v, want %+v", row.Name, got, want)
 			}
@@ -126,7 +130,7 @@ func TestSizes(t *testing.T) {
 		t.Fatal(err)
 	}
 	size := b.report.Sizes[0]
-	if size.DiskBytes != before+5000 || size.MemoryBytes == 0 {
+	if size.DiskBytes != before+5000 {
 		t.Errorf("%+v", size)
 	}
 }

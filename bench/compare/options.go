@@ -97,7 +97,7 @@ func parse(args []string) (*options, error) {
 			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
 		"put, put1, hot, skewed, watched, pods, get, sget, mixed, range, page,\n"+
-		"txn, txn5, counter, compact, watch")
+		"txn, txn5, counter, compact, watch, idle")
 	seconds := f.Float64("seconds", 60, "`length` of a slice")
 	f.DurationVar(&o.measured.settle, "settle", 0,
 		"least `time` after a slice in which the servers' CPU still counts")

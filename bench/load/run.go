@@ -51,6 +51,10 @@ func (r *Result) PerSecond() float64 { return float64(r.Latency.Count()) / r.Ela
 func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, length+callTimeout)
 	defer cancel()
+	if w.IsIdle() {
+		time.Sleep(length)
+		return &Result{Elapsed: length}, ctx.Err()
+	}
 	result := &Result{}
 	do := c.caller(w, result)
 	if w.Watchers > 0 {

@@ -32,6 +32,9 @@ type Workload struct {
 	next    func(c *source, r *Request)
 }
 
+// IsIdle reports whether the workload sends nothing.
+func (w *Workload) IsIdle() bool { return w.next == nil }
+
 // Shape is what all workloads share.
 type Shape struct {
 	Keys       Keys
@@ -123,7 +126,7 @@ func Workloads(s *Shape) []Workload {
 // Find returns the workload with a name such as "put", or "put@2000" for a fixed rate.
 func Find(s *Shape, row string) (Workload, error) {
 	name, rate, hasRate := strings.Cut(row, "@")
-	all := Workloads(s)
+	all := append(Workloads(s), Workload{Name: "idle", Title: "idle, for each second"})
 	at := slices.IndexFunc(all, func(w Workload) bool { return w.Name == name })
 	if at < 0 {
 		return Workload{}, fmt.Errorf("no workload %q", name)

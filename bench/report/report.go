@@ -22,8 +22,7 @@ type Report struct {
 
 // Size is what the nodes of a system take together.
 type Size struct {
-	MemoryBytes int64 `json:"memory_bytes"` // resident
-	DiskBytes   int64 `json:"disk_bytes"`   // without the logs of the last writes
+	DiskBytes int64 `json:"disk_bytes"` // without the logs of the last writes
 }
 
 // Host is what it ran on.
@@ -79,6 +78,13 @@ type Sample struct {
 	P99us       float64 `json:"p99_us"`
 	ServerCPUus float64 `json:"server_cpu_us"` // of all nodes, per operation
 	ClientCPUus float64 `json:"client_cpu_us"` // of the load, per operation
+	// ResidentBytes is the most that one node had during the load, and OwnBytes the same without
+	// mapped files.
+	ResidentBytes float64 `json:"resident_bytes"`
+	OwnBytes      float64 `json:"own_bytes"`
+	// RelativeCPU is ServerCPUus divided by ClientCPUus, which cancels the drift of a machine's
+	// speed. Result.Add sets it.
+	RelativeCPU float64 `json:"relative_cpu"`
 	// OtherCPUs is how many processors neither the loaded system nor the load kept busy.
 	OtherCPUs float64 `json:"other_cpus"`
 	// BusiestCPUus is the largest share that one node has of ServerCPUus.
@@ -106,16 +112,22 @@ type LinkSample struct {
 
 // Add puts a slice in a row's result.
 func (r *Result) Add(s Sample) {
+	if s.ClientCPUus > 0 {
+		s.RelativeCPU = s.ServerCPUus / s.ClientCPUus
+	}
 	r.Rounds = append(r.Rounds, s)
 	r.Median = Sample{
-		PerSecond:    r.median(func(s Sample) float64 { return s.PerSecond }),
-		P50us:        r.median(func(s Sample) float64 { return s.P50us }),
-		P99us:        r.median(func(s Sample) float64 { return s.P99us }),
-		ServerCPUus:  r.median(func(s Sample) float64 { return s.ServerCPUus }),
-		ClientCPUus:  r.median(func(s Sample) float64 { return s.ClientCPUus }),
-		OtherCPUs:    r.median(func(s Sample) float64 { return s.OtherCPUs }),
-		BusiestCPUus: r.median(busiestCPU.value),
-		PauseUs:      r.median(func(s Sample) float64 { return s.PauseUs }),
+		PerSecond:     r.median(func(s Sample) float64 { return s.PerSecond }),
+		P50us:         r.median(func(s Sample) float64 { return s.P50us }),
+		P99us:         r.median(func(s Sample) float64 { return s.P99us }),
+		ServerCPUus:   r.median(func(s Sample) float64 { return s.ServerCPUus }),
+		ClientCPUus:   r.median(func(s Sample) float64 { return s.ClientCPUus }),
+		RelativeCPU:   r.median(relativeCPU.value),
+		ResidentBytes: r.median(resident.value),
+		OwnBytes:      r.median(ownMemory.value),
+		OtherCPUs:     r.median(func(s Sample) float64 { return s.OtherCPUs }),
+		BusiestCPUus:  r.median(busiestCPU.value),
+		PauseUs:       r.median(func(s Sample) float64 { return s.PauseUs }),
 		LinkSample: LinkSample{
 			PeerBytes:   r.median(peerBytes.value),
 			BusiestLink: r.median(busiestLink.value),

@@ -19,7 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "write the golden files")
 func sample(n float64) Sample {
 	return Sample{
 		PerSecond: 1000 * n, P50us: 100 / n, P99us: 5000 / n, ServerCPUus: 40 / n,
-		ClientCPUus: 3.14, OtherCPUs: 0.01,
+		ClientCPUus: 3.14, OtherCPUs: 0.01, ResidentBytes: 90e6 / n, OwnBytes: 60e6 / n,
 	}
 }
 
@@ -33,8 +33,8 @@ func fixture() *Report {
 		},
 		Systems: []string{"miruvor", "etcd"},
 		Sizes: []Size{
-			{MemoryBytes: 300_000_000, DiskBytes: 41_000_000},
-			{MemoryBytes: 250_000_000, DiskBytes: 4_000_000_000},
+			{DiskBytes: 41_000_000},
+			{DiskBytes: 4_000_000_000},
 		},
 	}
 	for i, title := range []string{"put, 64 clients", "put, 1 client", "nothing & none"} {

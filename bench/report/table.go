@@ -25,6 +25,18 @@ var metrics = []metric{
 	{"server CPU/op", "less", func(s Sample) float64 { return s.ServerCPUus }, formatTime},
 }
 
+var (
+	relativeCPU = metric{
+		"÷ client's", "less", func(s Sample) float64 { return s.RelativeCPU }, formatFactor,
+	}
+	resident = metric{
+		"resident", "less", func(s Sample) float64 { return s.ResidentBytes }, formatBytes,
+	}
+	ownMemory = metric{"own", "less", func(s Sample) float64 { return s.OwnBytes }, formatBytes}
+	// columns are those of a table. Its plot has only the metrics.
+	columns = slices.Concat(metrics, []metric{relativeCPU, resident, ownMemory})
+)
+
 // WriteTable writes Markdown: a line for each row and system, with the median of each figure and
 // its spread. Two systems get a line with the ratios of their medians.
 func (r *Report) WriteTable(to io.Writer) error {
@@ -43,8 +55,8 @@ func (r *Report) WriteTable(to io.Writer) error {
 	}
 	var notes strings.Builder
 	for i, size := range r.Sizes {
-		fmt.Fprintf(&notes, "Afterwards %s used %d MB of memory and %d MB of disk in all.\n",
-			r.Systems[i], size.MemoryBytes/1e6, size.DiskBytes/1e6)
+		fmt.Fprintf(&notes, "Afterwards %s used %d MB of disk in all.\n",
+			r.Systems[i], size.DiskBytes/1e6)
 	}
 	_, err := fmt.Fprintf(to, "\n%s\n%s", r.caption(), notes.String())
 	return err
@@ -53,7 +65,7 @@ func (r *Report) WriteTable(to io.Writer) error {
 // newTable writes the header of a table whose first column has a title.
 func newTable(to io.Writer, title string) *tabwriter.Writer {
 	table := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
-	writeHeader(table, append([]string{title, "system"}, titles(metrics)...))
+	writeHeader(table, append([]string{title, "system"}, titles(columns)...))
 	return table
 }
 
@@ -73,7 +85,9 @@ func titles(columns []metric) (all []string) {
 func (r *Result) cells(columns []metric) (all []string) {
 	for _, m := range columns {
 		cell := m.format(m.value(r.Median))
-		if len(r.Rounds) > 1 {
+		if m.value(r.Median) == 0 { // as for an idle system, which has no latency
+			cell = ""
+		} else if len(r.Rounds) > 1 {
 			cell += fmt.Sprintf(" ±%.0f%%", 100*r.spread(m))
 		}
 		all = append(all, cell)
@@ -83,12 +97,12 @@ func (r *Result) cells(columns []metric) (all []string) {
 
 func (row *Row) write(table io.Writer, systems []string, title string) {
 	for i, result := range row.Results {
-		writeCells(table, append([]string{title, systems[i]}, result.cells(metrics)...))
+		writeCells(table, append([]string{title, systems[i]}, result.cells(columns)...))
 		title = ""
 	}
 	if len(row.Results) == 2 {
 		cells := []string{"", "ratio"}
-		for _, m := range metrics {
+		for _, m := range columns {
 			cells = append(cells, formatRatio(row.ratio(m)))
 		}
 		writeCells(table, cells)
@@ -174,6 +188,13 @@ func formatTime(us float64) string {
 	}
 }
 
+func formatBytes(bytes float64) string { return fmt.Sprintf("%.0f MB", bytes/1e6) }
+
+func formatFactor(factor float64) string { return fmt.Sprintf("%.2f", factor) }
+
 func formatRatio(ratio float64) string {
+	if ratio == 0 {
+		return ""
+	}
 	return fmt.Sprintf("%.2f×", ratio)
 }
