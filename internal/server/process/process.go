@@ -39,7 +39,6 @@ func Tune(log *slog.Logger, nodes ...*node.Config) error {
 		return err
 	}
 	files := shareFiles(len(nodes), log)
-	relaxTimers()
 	for _, n := range nodes {
 		n.MemoryBytes, n.FilesMax, n.OnEngineWork = memory, files, processThreads().noteWork
 		if len(nodes) == 1 && os.Getenv("GOMEMLIMIT") == "" {
