@@ -23,13 +23,16 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// CompareIntervalDefault is the default of Config.CompareInterval.
-const CompareIntervalDefault = 15 * time.Second
+// roundPauseUsual is the pause between two rounds, unless Config.CompareInterval is set.
+const roundPauseUsual = 15 * time.Second
+
+func (c *Config) roundPause() time.Duration { return cmp.Or(c.CompareInterval, roundPauseUsual) }
 
 // comparer does the reading and writing for worker.Comparisons, and scrubs the node's files.
 type comparer struct {
 	*resources
-	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
+	raiseAlarm  func(context.Context, kv.Alarm) (changed bool, err error)
+	storedBytes func() int64
 	// The other files have their own rounds, since those of a large engine take long.
 	engineFiles, otherFiles scrub.Scrubber
 	hashedBytes             atomic.Int64
@@ -39,10 +42,10 @@ type comparer struct {
 	saving chan struct{}
 
 	mu sync.Mutex
-	// budget paces the regular hashes for all leaders together.
-	budget pace.Budget
-	facts  health.DataFacts
-	kept   kv.SetAside
+	// These pace the hashes that are not urgent, for all leaders together.
+	budget, routineBudget pace.Budget
+	facts                 health.DataFacts
+	kept                  kv.SetAside
 	// unsaved has why replicas are not set aside. saved has those that are, until their rebuild.
 	unsaved map[kv.ShardID]error
 	saved   map[kv.ShardID]kv.ReplicaID
@@ -54,7 +57,8 @@ func newComparer(n *Node) *comparer {
 	return &comparer{
 		resources: n.resources, raiseAlarm: n.RaiseAlarm, saving: make(chan struct{}, 1),
 		unsaved: map[kv.ShardID]error{}, saved: map[kv.ShardID]kv.ReplicaID{},
-		demanded: map[*thread][]worker.DemandedRound{},
+		demanded:    map[*thread][]worker.DemandedRound{},
+		storedBytes: func() int64 { return n.space.storage().InUseBytes },
 	}
 }
 
@@ -88,14 +92,22 @@ func (c *comparer) digest(job *replica.HashJob) (_ *compare.Digest, pause time.D
 		return nil, 0
 	}
 	c.hashedBytes.Add(int64(size))
-	if pause = c.pause(size, time.Since(began), job.Urgent); job.Urgent {
+	pause, budget := c.pause(size, time.Since(began), job.Haste == replica.Urgent), &c.budget
+	switch {
+	case job.Haste == replica.Urgent:
 		return &digest, pause
+	case job.Haste == replica.Routine && c.cfg.CompareInterval == 0:
+		pause, budget = max(pause, pace.RoutineCost(size, c.routineRate())), &c.routineBudget
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Duration(c.cfg.hooks.clock())
-	c.budget.Spend(now, pause)
-	return &digest, c.budget.Wait(now)
+	budget.Spend(now, pause)
+	return &digest, budget.Wait(now)
+}
+
+func (c *comparer) routineRate() int64 {
+	return pace.RoutineRate(c.storedBytes(), c.writeRate.Load())
 }
 
 // pause returns how long to wait after reading data to verify it.
@@ -148,7 +160,10 @@ func (c *comparer) run() {
 }
 
 func (c *comparer) scrub(s *scrub.Scrubber, list func() ([]engine.File, error)) {
-	s.FS, s.Files, s.Interval, s.Pause = c.dir.FS, list, c.cfg.CompareInterval, c.pause
+	s.FS, s.Files, s.Interval, s.Pause = c.dir.FS, list, c.cfg.roundPause(), c.pause
+	if c.cfg.CompareInterval == 0 {
+		s.Rate = c.routineRate
+	}
 	c.running.Go(func() { s.Run(c.stopping) })
 }
 

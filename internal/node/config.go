@@ -154,7 +154,7 @@ type Config struct {
 	// new replicas and to those far behind; 0 is no limit.
 	SnapshotRate int64
 	// CompareInterval is the time between two comparisons of a shard's replicas, and between two
-	// reads of all files. 0 is CompareIntervalDefault.
+	// reads of all files. With 0 they go by pace.RoutineRate.
 	CompareInterval time.Duration
 	// CompareAtStart keeps a restarted node unready until its replicas are compared.
 	CompareAtStart bool
@@ -199,7 +199,6 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	c.CompareInterval = cmp.Or(c.CompareInterval, CompareIntervalDefault)
 	c.Durability = cmp.Or(c.Durability, DurabilitySync)
 	c.Timers = cmp.Or(c.Timers, timing.New(timing.Settings{}))
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, c.Timers.Settings().RequestTimeout())

@@ -60,6 +60,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(clusterInfo, 1, c.n.Standing().Cluster.String())
 	out.findings(c.n.self.ID, health.Kinds(), c.n.Findings())
 	out.comparisons(c.n.comparer)
+	out.caches(&c.n.cacheLimits)
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
 	listed := map[kv.ShardID]bool{}

@@ -45,6 +45,8 @@ var (
 		"Bytes that the node has hashed to compare its replicas with the others.")
 	scrubbedBytes = declare("scrubbed_bytes_total",
 		"Bytes of data files that the node has read to verify their checksums.")
+	cacheLimitBytes = declare("cache_limit_bytes",
+		"Size up to which a cache may fill now. It follows the load.", "cache")
 	replicasSetAside = declare("replicas_set_aside",
 		"Files of replicas that differed from the majority, until an operator deletes them.")
 	votingMembers = declare("voting_members",

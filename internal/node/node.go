@@ -227,6 +227,7 @@ func (n *Node) run() {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.comparer.run)
+	n.running.Go(n.sizeCaches)
 	n.running.Go(n.clearMendedAlarms)
 	n.running.Go(n.mapKeeper.run)
 	n.running.Go(func() { n.mapKeeper.sizes.run(n.resources) })

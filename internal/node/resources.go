@@ -39,6 +39,9 @@ type resources struct {
 	measured    *measured
 	findings
 	wall wallClock
+	// writeRate is the bytes of the puts that were applied in the last second.
+	writeRate   atomic.Int64
+	cacheLimits cacheLimits
 	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
 	// doubtsHistory is worker.Worker.DoubtsHistory.

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/pace"
 )
 
 // threads are the node's worker threads. The list is empty until the role is decided.
@@ -159,9 +160,11 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	timing.ElectionTicks = cmp.Or(n.cfg.hooks.electionTicks, timing.ElectionTicks)
 	bounds := n.cfg.hooks.bounds
 	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.PartBytes())
-	cached := n.cfg.recentBytes()
-	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = cached, cached
-	comparing := replica.Comparing{Interval: n.cfg.CompareInterval, PartBytes: compare.PartBytes}
+	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = recentBytesLeast, recentBytesLeast
+	comparing := replica.Comparing{Interval: n.cfg.roundPause(), PartBytes: compare.PartBytes}
+	if n.cfg.CompareInterval == 0 {
+		comparing.RoutinePauseMax = pace.RoutineCost(compare.PartBytes, pace.RoutineRate(0, 0))
+	}
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,

@@ -1,4 +1,5 @@
-// Package pace decides how fast background work runs, so that requests keep their latency.
+// Package pace decides how fast background work runs, so that requests keep their latency, and how
+// large caches are.
 //
 // A node has one Pressure. Each kind of work has a Priority. Together they give the work its share
 // of the time, and a Budget keeps it to that share.
@@ -52,8 +53,25 @@ const (
 	verifyBytesMin = 64 << 10
 )
 
-// VerifyCost is Cost for reading data only to verify it. That work never ends, so it has a fixed
-// rate, even on an idle node.
+// routineRateMin reads a store of a MiB within 16 s. writtenPerRead gives writes their part.
+const (
+	routineRateMin = 64 << 10
+	writtenPerRead = 8
+)
+
+// RoutineRate returns how many bytes a second are verified while nothing is in doubt: all that is
+// stored once a day, and more while some are written each second.
+func RoutineRate(stored, written int64) int64 {
+	const day = int64(24 * time.Hour / time.Second)
+	return min(max(stored/day, routineRateMin)+written/writtenPerRead, verifyRate)
+}
+
+// RoutineCost is VerifyCost at a RoutineRate.
+func RoutineCost(bytes int, rate int64) time.Duration {
+	return time.Duration(max(bytes, verifyBytesMin)) * time.Second / time.Duration(rate)
+}
+
+// VerifyCost is Cost for reading data only to verify it. It has a fixed rate, even on an idle node.
 func VerifyCost(bytes int, under Pressure) time.Duration {
 	cost := time.Duration(max(bytes, verifyBytesMin)) * time.Second / verifyRate
 	if under == Strained {

@@ -284,7 +284,8 @@ func (f flags) placement() {
 			"calls wait. Else writes a second, or four times as many\nreads. 0: never")
 	f.add(&f.c.CompareInterval, "compare-interval",
 		"pause between two comparisons of a shard's replicas, and\n"+
-			"between two checks of the node's files")
+			"between two checks of the node's files. 0: they go by\n"+
+			"the data and the writes, and take about a day at most")
 	f.size(&f.c.SnapshotRate, "snapshot-rate",
 		"rate limit for snapshots that the node sends to new and\n"+
 			"lagging replicas, in bytes a second. 0: no limit")

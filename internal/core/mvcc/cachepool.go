@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/miruvor/miruvor/internal/pace"
 )
 
 // CachePool is the memory for the caches of all replicas of a goroutine. They evict as
@@ -23,7 +25,17 @@ type CachePool struct {
 	random rand.PCG
 	// written is here because it outlives the replicas.
 	written Written
+	use     pace.CacheUse
 }
+
+// TakeUse returns the work of the reads since the last call.
+func (p *CachePool) TakeUse() (use pace.CacheUse) {
+	use, p.use = p.use, use
+	return use
+}
+
+// readCost returns what it takes to read a version from the engine, by a seek or else by a step.
+func readCost(find int64, v *version) int64 { return find + int64(len(v.Value)>>10) }
 
 // Written counts applied writes.
 type Written struct {
@@ -76,6 +88,7 @@ func (p *CachePool) Limit(bytesMax int) {
 		}
 	}
 	p.bounds.BytesMax = bytesMax
+	p.makeRoom(0)
 	if p.bounds.RangeBytesMax > 0 {
 		p.bounds.RangeBytesMax = max(bytesMax, 1)
 	}

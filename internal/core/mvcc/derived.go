@@ -3,6 +3,7 @@ package mvcc
 import (
 	"cmp"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -182,10 +183,21 @@ func (d *Derived) lookup(
 	}
 	if e := d.points.find(key); e != nil && e.v.mod <= at && !(withValue && e.v.bare) {
 		e.read = e.read || withValue
+		d.points.pool.use.Saved += readCost(cost.Seek, &e.v)
 		return e.v, e.found, true
 	}
 	v, found, known = d.ranges.lookup(key, at)
-	return v, found, known && !(withValue && v.bare)
+	if known = known && !(withValue && v.bare); known {
+		d.points.pool.use.Saved += readCost(cost.Seek, &v)
+	}
+	return v, found, known
+}
+
+// noteMiss counts a lookup in the engine.
+func (d *Derived) noteMiss(v *version) {
+	if d != nil {
+		d.points.pool.use.Missed += readCost(cost.Seek, v)
+	}
 }
 
 // peek returns a given version of key, if the point cache has it. That does not count as a use.

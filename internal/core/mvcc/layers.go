@@ -158,7 +158,9 @@ func (l *layers) read(key []byte) (v version, found bool, err error) {
 		seek = keyspace.AppendRevision(seek, l.at)
 	}
 	l.scratch.key = seek
-	return readVersion(l.reader, key, prefix, seek)
+	v, found, err = readVersion(l.reader, key, prefix, seek)
+	l.derived.noteMiss(&v)
+	return v, found, err
 }
 
 // readVersion returns the first version of key from seek on. prefix is that of its versions.

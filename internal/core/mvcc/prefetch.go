@@ -75,6 +75,7 @@ func (u *PrefetchSet) Keep() (kept int) {
 			continue
 		}
 		n.derived.points.learn(n.v, n.found, n.withValue)
+		n.derived.noteMiss(&n.v)
 		if !n.withValue || len(n.v.Value) <= n.derived.points.pool.valueBytesMax() {
 			kept++
 		}

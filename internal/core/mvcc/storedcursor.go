@@ -46,6 +46,7 @@ func (c *storedCursor) next() bool {
 		case c.stored != nil:
 			if c.stored.next() {
 				c.current = c.stored.version()
+				c.ranges.pool.use.Missed += readCost(1, &c.current)
 				return true
 			}
 			c.leaveEngine(true)
@@ -109,6 +110,7 @@ func (c *storedCursor) nextInMemory() bool {
 			break
 		}
 		c.passed++
+		c.ranges.pool.use.Saved += readCost(1, &newest.version)
 		v, found, known := newest.visible(c.layers.at)
 		if !known {
 			if c.lookups++; c.lookups > lookupsFree+c.passed/cost.Seek {

@@ -40,9 +40,10 @@ type question struct {
 // HashJob is a part to read outside of the worker. The caller closes View, and calls Hashed.
 type HashJob struct {
 	compare.Part
-	View   engine.Snapshot
-	Urgent bool
-	asked  question
+	View engine.Snapshot
+	// Haste is Routine only on the leader, whose own pause then sets the pace.
+	Haste Haste
+	asked question
 }
 
 // ComparedAt returns when the replica last took part in a comparison, 0 for never.
@@ -86,8 +87,14 @@ func (c *Comparison) committed(now wire.Instant, out *Output) {
 		return
 	}
 	c.hashing, c.hashed = true, q.Stamp
+	haste := Prompt
+	if q.Urgent {
+		haste = Urgent
+	} else if c.role.leader {
+		haste = c.Haste(now)
+	}
 	out.Hashes = append(out.Hashes, HashJob{
-		View: c.shared.NewSnapshot(), Urgent: q.Urgent, asked: *q,
+		View: c.shared.NewSnapshot(), Haste: haste, asked: *q,
 		Part: compare.Part{
 			Shard: c.cfg.Shard, Keys: c.state.desc.Range(), From: string(q.Position),
 			Revision: c.state.applied.Revision, Floor: c.state.compacted,

@@ -16,7 +16,23 @@ type Comparing struct {
 	Interval time.Duration
 	// PartBytes must be the same on all nodes.
 	PartBytes int
+	// RoutinePauseMax is about the longest pause that a Routine part asks for.
+	RoutinePauseMax time.Duration
 }
+
+// Haste says how soon the result of a round is needed.
+type Haste uint8
+
+const (
+	// Routine rounds repeat one that has found nothing.
+	Routine Haste = iota
+	// Prompt rounds follow an election, the start of a replica, or a difference.
+	Prompt
+	// Urgent rounds are those for which an operator or a rebuild waits.
+	Urgent
+	// Hastes is their number.
+	Hastes
+)
 
 // comparingTerm is a leader's state of the comparison.
 type comparingTerm struct {
@@ -30,6 +46,8 @@ type comparingTerm struct {
 	// An operator waits for the round until urgentUntil. With verifies, a rebuild does.
 	urgentUntil wire.Instant
 	verifies    bool
+	// wantedAt is when a replica has last said that it was never compared.
+	wantedAt wire.Instant
 	// last is the last round that has ended.
 	last compare.Round
 }
@@ -47,9 +65,15 @@ func (c *Comparison) IsDue(now wire.Instant) bool {
 		len(c.state.desc.Replicas) > 1 && !c.state.desc.IsRemoved(c.id) && c.canHash()
 }
 
-// IsUrgent reports whether an operator or a rebuild waits for the round.
-func (c *Comparison) IsUrgent(now wire.Instant) bool {
-	return c.term.verifies || now < c.term.urgentUntil
+// Haste returns that of a leader's round.
+func (c *Comparison) Haste(now wire.Instant) Haste {
+	switch t := &c.term; {
+	case t.verifies || now < t.urgentUntil:
+		return Urgent
+	case t.last.Began < max(t.wantedAt, 1) || c.HasSuspects() || len(c.Disputed()) > 0:
+		return Prompt
+	}
+	return Routine
 }
 
 // Ask asks all replicas for the next part, as of the end of the log. None has applied more, unless
@@ -73,7 +97,7 @@ func (c *Comparison) Ask(now wire.Instant, out *Output) {
 	for node, id := range c.Awaited {
 		c.send(now, node, wire.Compare{
 			Op: wire.CompareAsk, Replica: id, Stamp: t.askedAt, Index: c.outbox.acks.last,
-			Position: []byte(c.round.Position), Urgent: c.IsUrgent(now),
+			Position: []byte(c.round.Position), Urgent: c.Haste(now) == Urgent,
 		}, out)
 	}
 }
@@ -94,7 +118,7 @@ func (c *Comparison) receiveAsLeader(now wire.Instant, from kv.NodeID, m *wire.C
 	t := &c.term
 	switch m.Op {
 	case wire.CompareWanted:
-		t.dueAt = min(t.dueAt, now)
+		t.dueAt, t.wantedAt = min(t.dueAt, now), now
 	case wire.CompareQuarantined, wire.CompareSetAside:
 		if c.quarantine.note(m.Replica, m.Op == wire.CompareSetAside) {
 			c.restart(now)

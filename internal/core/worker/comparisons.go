@@ -19,8 +19,8 @@ import (
 type Comparisons struct {
 	cfg      *Config
 	replicas *Replicas
-	// Urgent rounds don't wait for the pauses of regular ones.
-	regular, urgent turns
+	// A round does not wait for the pauses of those with less haste.
+	turns [replica.Hastes]turns
 	// silent has the nodes that have missed a deadline, and not answered since. They are asked,
 	// but not awaited.
 	silent map[kv.NodeID]bool
@@ -36,8 +36,7 @@ type Comparisons struct {
 
 // turns is a queue of leaders, of which one at a time has a question open.
 type turns struct {
-	urgent bool
-	queue  []*replica.Replica
+	queue []*replica.Replica
 	// stale means that more leaders may be due.
 	stale   bool
 	current *replica.Replica
@@ -87,7 +86,7 @@ const (
 
 func newComparisons(rs *Replicas) Comparisons {
 	return Comparisons{
-		cfg: rs.cfg, replicas: rs, urgent: turns{urgent: true},
+		cfg: rs.cfg, replicas: rs,
 		silent: map[kv.NodeID]bool{}, excusedAt: map[*replica.Replica]wire.Instant{},
 	}
 }
@@ -99,8 +98,9 @@ func (cs *Comparisons) tick(now wire.Instant) {
 	if now >= cs.surveyedAt+min(surveyPause, wire.Instant(cs.cfg.Comparing.Interval)) {
 		cs.survey(now)
 	}
-	cs.advance(now, &cs.regular)
-	cs.advance(now, &cs.urgent)
+	for haste := range replica.Hastes {
+		cs.advance(now, haste)
+	}
 }
 
 // State returns the state as of a second ago at most. It must not be changed.
@@ -118,7 +118,10 @@ func (cs *Comparisons) survey(now wire.Instant) {
 		}
 	}
 	ran := min(now-cs.surveyedAt, surveyPause)
-	cs.surveyedAt, cs.regular.stale, cs.urgent.stale = now, true, true
+	cs.surveyedAt = now
+	for i := range cs.turns {
+		cs.turns[i].stale = true
+	}
 	if !cs.isMapAhead() {
 		cs.mapAhead = 0
 	} else if st := rs.byShard[kv.SystemShard].Status(); st.Applied >= st.Commit {
@@ -129,7 +132,7 @@ func (cs *Comparisons) survey(now wire.Instant) {
 		Disputed: map[kv.ShardID][]kv.NodeID{}, Mismatches: cs.state.Mismatches,
 	}
 	limit := 2*cs.cfg.Comparing.Interval + overdueAfter +
-		turnMax*time.Duration(rs.copies[cs.cfg.Node])
+		(turnMax+cs.cfg.Comparing.RoutinePauseMax)*time.Duration(rs.copies[cs.cfg.Node])
 	for _, shard := range rs.order {
 		r := rs.byShard[shard]
 		c := r.Comparison()
@@ -164,7 +167,8 @@ func (cs *Comparisons) isMapAhead() bool {
 }
 
 // advance ends the current turn if it can, and begins the next.
-func (cs *Comparisons) advance(now wire.Instant, t *turns) {
+func (cs *Comparisons) advance(now wire.Instant, haste replica.Haste) {
+	t := &cs.turns[haste]
 	if r := t.current; r != nil && !cs.replicas.lacks(r) {
 		for node := range r.Comparison().Awaited {
 			if now < t.until && !cs.silent[node] {
@@ -182,18 +186,18 @@ func (cs *Comparisons) advance(now wire.Instant, t *turns) {
 	if t.current = nil; now < t.until {
 		return
 	}
-	if t.current = cs.next(now, t); t.current != nil {
+	if t.current = cs.next(now, haste); t.current != nil {
 		t.until = now + cs.cfg.Timing.Of(digestTimeout)
 		t.current.Comparison().Ask(now, cs.replicas.out)
 	}
 }
 
 // next returns the next leader that is due, nil if there is none.
-func (cs *Comparisons) next(now wire.Instant, t *turns) *replica.Replica {
-	rs := cs.replicas
+func (cs *Comparisons) next(now wire.Instant, haste replica.Haste) *replica.Replica {
+	rs, t := cs.replicas, &cs.turns[haste]
 	isDue := func(r *replica.Replica) bool {
-		return r.Comparison().IsDue(now) && r.Comparison().IsUrgent(now) == t.urgent &&
-			r != cs.regular.current && r != cs.urgent.current && rs.rpc.Shard(r.Shard()) != nil
+		return r.Comparison().IsDue(now) && r.Comparison().Haste(now) == haste &&
+			!cs.hasTurn(r) && rs.rpc.Shard(r.Shard()) != nil
 	}
 	if len(t.queue) == 0 && t.stale {
 		t.stale = false
@@ -213,6 +217,10 @@ func (cs *Comparisons) next(now wire.Instant, t *turns) *replica.Replica {
 	return nil
 }
 
+func (cs *Comparisons) hasTurn(r *replica.Replica) bool {
+	return slices.ContainsFunc(cs.turns[:], func(t turns) bool { return t.current == r })
+}
+
 func (cs *Comparisons) wakeIfNeeded(now wire.Instant, r *replica.Replica) {
 	if r.Quarantine().HasWork() {
 		cs.replicas.wake(r)
@@ -225,7 +233,7 @@ func (cs *Comparisons) receive(now wire.Instant, from kv.NodeID, req *wire.Reque
 	if r := cs.replicas.byShard[req.Shard]; r != nil {
 		r.Comparison().Receive(now, from, req.Compare, cs.replicas.out)
 		cs.wakeIfNeeded(now, r)
-		cs.advance(now, &cs.urgent)
+		cs.advance(now, replica.Urgent)
 	} else if m := *req.Compare; m.Op == wire.CompareAsk {
 		m.Op = wire.CompareRefused
 		out := cs.replicas.out
@@ -239,7 +247,7 @@ func (cs *Comparisons) Hashed(
 ) {
 	if r := cs.replicas.byShard[job.Shard]; r != nil {
 		r.Comparison().Hashed(now, job, d, wire.Instant(pause), cs.replicas.out)
-		cs.advance(now, &cs.urgent)
+		cs.advance(now, replica.Urgent)
 	}
 }
 
@@ -262,6 +270,6 @@ func (cs *Comparisons) Demand(now, since wire.Instant) (rounds []DemandedRound) 
 			rounds = append(rounds, DemandedRound{round, shard, over})
 		}
 	}
-	cs.urgent.stale = true
+	cs.turns[replica.Urgent].stale = true
 	return rounds
 }

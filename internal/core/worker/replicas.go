@@ -144,6 +144,13 @@ func (rs *Replicas) tick(now wire.Instant) {
 	}
 }
 
+// LimitCaches changes the node's memory for cached versions, and returns the worker's pool.
+func (rs *Replicas) LimitCaches(bytes int) *mvcc.CachePool {
+	rs.cfg.Bounds.Cache.BytesMax = bytes
+	rs.limitRecent()
+	return rs.cache
+}
+
 // limitRecent gives the worker the part of the node's memory for cached versions that it has of
 // the node's data shards.
 func (rs *Replicas) limitRecent() {

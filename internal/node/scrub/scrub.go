@@ -26,8 +26,9 @@ import (
 
 const (
 	chunkBytes = 1 << 20
-	// lookPause is how often a waiting Scrubber looks for a demand, which lasts for urgentFor.
+	// lookPause is the time between two checks of a file that is being written.
 	lookPause = 250 * time.Millisecond
+	// A demand lasts for urgentFor.
 	urgentFor = 5 * time.Second
 	// firstPauseMax keeps restarts from preventing all rounds of a long Interval.
 	firstPauseMax = 15 * time.Second
@@ -45,17 +46,34 @@ type Scrubber struct {
 	Files func() ([]engine.File, error)
 	// Interval is the time between two rounds.
 	Interval time.Duration
+	// Rate, unless nil, makes rounds partial, but for the first and those on demand. They read the
+	// files that have changed, and of the others so many bytes a second, in turn.
+	Rate func() int64
 	// Pause returns how long to wait after a read.
 	Pause func(bytes int, took time.Duration, urgent bool) time.Duration
 
 	bytes atomic.Int64
+	// known has the files of the last round. credit is how much more the next ones may read.
+	known  map[string]knownFile
+	credit int64
 
 	mu sync.Mutex
 	// damaged has the error of each damaged file. One that a compaction has replaced is dropped.
 	damaged map[string]error
 	// covered is when the last complete round began. An operator waits for one since demanded.
 	covered, demanded, urgentUntil time.Time
+	// wake ends the pause between two rounds.
+	wake func()
 }
+
+// knownFile has the size and time of a file, and when it was last read. That is zero for never.
+type knownFile struct {
+	stamp  stamp
+	readAt time.Time
+}
+
+// stamp is zero for a file that is missing.
+type stamp struct{ bytes, nanos int64 }
 
 // Bytes returns how much has been read.
 func (s *Scrubber) Bytes() int64 { return s.bytes.Load() }
@@ -70,7 +88,8 @@ func (s *Scrubber) Damage() error {
 	return nil
 }
 
-// Demand reports whether all files were read since a time. If not, it hurries for some seconds.
+// Demand reports whether all files were read since a time. If not, it hurries for some seconds,
+// so the caller repeats it.
 func (s *Scrubber) Demand(since time.Time) (done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +97,10 @@ func (s *Scrubber) Demand(since time.Time) (done bool) {
 		s.demanded = since
 	}
 	s.urgentUntil = time.Now().Add(urgentFor)
-	return !s.covered.Before(since)
+	if done = !s.covered.Before(since); !done && s.wake != nil {
+		s.wake()
+	}
+	return done
 }
 
 func (s *Scrubber) isUrgent() bool {
@@ -89,25 +111,29 @@ func (s *Scrubber) isUrgent() bool {
 
 // Run makes rounds until ctx ends.
 func (s *Scrubber) Run(ctx context.Context) {
-	for due := time.Now().Add(min(s.Interval, firstPauseMax)); clock.Sleep(ctx, lookPause); {
-		if !time.Now().Before(due) || s.isUrgent() {
-			s.round(ctx)
-			due = time.Now().Add(s.Interval)
+	for pause := min(s.Interval, firstPauseMax); ctx.Err() == nil; pause = s.Interval {
+		waiting, wake := context.WithCancel(ctx)
+		s.mu.Lock()
+		s.wake = wake
+		s.mu.Unlock()
+		clock.Sleep(waiting, pause)
+		if wake(); ctx.Err() == nil {
+			s.round(ctx, s.isUrgent() || s.Rate == nil || s.known == nil)
 		}
 	}
 }
 
-func (s *Scrubber) round(ctx context.Context) {
-	began, buf := time.Now(), directio.Buffer(chunkBytes)
+func (s *Scrubber) round(ctx context.Context, all bool) {
+	began, buf := time.Now(), sync.OnceValue(func() []byte { return directio.Buffer(chunkBytes) })
 	files, err := s.Files()
 	complete, found := err == nil, map[string]error{}
-	for _, i := range rand.Perm(len(files)) { // so that restarts starve none
-		switch err := s.check(ctx, &files[i], buf); {
+	for _, file := range s.choose(files, all) {
+		switch err := s.check(ctx, &file, buf); {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, kv.ErrCorrupt):
-			found[files[i].Path] = err
-			s.note(files[i].Path, err)
+			found[file.Path] = err
+			s.note(file.Path, err)
 		case err != nil: // such as too many open files
 			complete = false
 		}
@@ -115,8 +141,51 @@ func (s *Scrubber) round(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if complete {
-		s.covered, s.damaged = began, found
+		s.damaged = found
 	}
+	if complete && all {
+		s.covered = began
+	}
+}
+
+// choose returns the files that a round reads. They include those that were found damaged.
+func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
+	// Files that were never read come first, in any order, so that restarts starve none.
+	rand.Shuffle(len(files), func(i, j int) { files[i], files[j] = files[j], files[i] })
+	before, now := s.known, time.Now()
+	slices.SortStableFunc(files, func(a, b engine.File) int {
+		return before[a.Path].readAt.Compare(before[b.Path].readAt)
+	})
+	if s.known = map[string]knownFile{}; !all {
+		s.credit = min(s.credit, 0) + s.Rate()*int64(s.Interval/time.Second)
+	}
+	return slices.DeleteFunc(files, func(file engine.File) bool {
+		old, isKnown := before[file.Path]
+		next := knownFile{s.stampOf(file.Path), now}
+		switch {
+		case all, next.stamp == stamp{}, isKnown && next.stamp != old.stamp, s.isDamaged(file.Path):
+		case s.credit > 0:
+			s.credit -= file.Bytes
+		default:
+			next.readAt = old.readAt
+		}
+		s.known[file.Path] = next
+		return !next.readAt.Equal(now)
+	})
+}
+
+func (s *Scrubber) stampOf(path string) stamp {
+	info, err := s.FS.Stat(path)
+	if err != nil {
+		return stamp{}
+	}
+	return stamp{info.Size(), info.ModTime().UnixNano()}
+}
+
+func (s *Scrubber) isDamaged(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.damaged[path] != nil
 }
 
 func (s *Scrubber) note(path string, damage error) {
@@ -129,11 +198,11 @@ func (s *Scrubber) note(path string, damage error) {
 }
 
 // check returns kv.ErrCorrupt if a file is damaged.
-func (s *Scrubber) check(ctx context.Context, file *engine.File, buf []byte) error {
+func (s *Scrubber) check(ctx context.Context, file *engine.File, buf func() []byte) error {
 	if file.Changes {
 		return lastingDamage(ctx, file)
 	}
-	sum, err := s.read(ctx, file, buf)
+	sum, err := s.read(ctx, file, buf())
 	switch {
 	case errors.Is(err, syscall.EIO), errors.Is(err, io.EOF):
 		return engine.Damage{File: file.Path, What: "it can't be read to its end: " + err.Error()}

@@ -1,10 +1,16 @@
 package scrub
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"hash/crc32"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -20,6 +26,97 @@ func TestProcessThatRunsLessThanAnIntervalMakesARound(t *testing.T) {
 		defer cancel()
 		if s.Run(ctx); rounds != 1 {
 			t.Errorf("it has made %d rounds", rounds)
+		}
+	})
+}
+
+// store is ten files of a MiB, and a Scrubber that may read one in each round.
+type store struct {
+	*Scrubber
+	t *testing.T
+	// rotten is a file whose bytes have changed without a trace in the file system.
+	rotten atomic.Pointer[string]
+}
+
+const interval = 16 * time.Second
+
+func startStore(t *testing.T) *store {
+	s := &store{t: t, Scrubber: &Scrubber{
+		FS: vfs.NewMem(), Interval: interval, Rate: func() int64 { return 64 << 10 },
+		Pause: func(int, time.Duration, bool) time.Duration { return 0 },
+	}}
+	data := make([]byte, 1<<20)
+	sum := crc32.Checksum(data, castagnoli)
+	s.Files = func() (files []engine.File, _ error) {
+		for i := range 10 {
+			file := engine.File{Path: fmt.Sprint(i), Bytes: 1 << 20, CRC: sum}
+			file.Check = func() error { return engine.Damage{File: file.Path} }
+			if rotten := s.rotten.Load(); rotten != nil && *rotten == file.Path {
+				file.CRC++
+			}
+			files = append(files, file)
+		}
+		return files, nil
+	}
+	for i := range 10 {
+		s.write(fmt.Sprint(i), data)
+	}
+	go s.Run(t.Context())
+	s.expect("the first round", interval, 10, false)
+	return s
+}
+
+func (s *store) write(path string, data []byte) {
+	f, err := s.FS.Create(path, vfs.WriteCategoryUnspecified)
+	if err == nil {
+		_, err = f.Write(bytes.Clone(data)) // which it may change
+	}
+	if err != nil || f.Close() != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *store) expect(what string, within time.Duration, mib int64, isDamaged bool) {
+	s.t.Helper()
+	before := s.Bytes()
+	<-time.After(within)
+	if read := (s.Bytes() - before) >> 20; read != mib || (s.Damage() != nil) != isDamaged {
+		s.t.Errorf("%s: it has read %d MiB, and found %v", what, read, s.Damage())
+	}
+}
+
+func TestRoutineRoundsFindRotInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startStore(t)
+		s.expect("three rounds", 3*interval, 3, false)
+		s.rotten.Store(new("7"))
+		<-time.After(10 * interval)
+		s.expect("a damaged file is read again", interval, 2, true)
+	})
+}
+
+func TestChangedFileIsReadInTheNextRound(t *testing.T) {
+	for name, change := range map[string]func(*store){
+		"overwritten": func(s *store) { s.write("7", bytes.Repeat([]byte{1}, 1<<20)) },
+		"deleted":     func(s *store) { _ = s.FS.Remove("7") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startStore(t)
+			change(s)
+			if <-time.After(interval); s.Damage() == nil {
+				t.Errorf("%s: no damage is found", name)
+			}
+		})
+	}
+}
+
+func TestDemandReadsAllAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, now := startStore(t), time.Now()
+		s.rotten.Store(new("7"))
+		isDone := s.Demand(now)
+		if synctest.Wait(); isDone || !s.Demand(now) || s.Damage() == nil {
+			t.Errorf("done at first: %v; it has found %v", isDone, s.Damage())
 		}
 	})
 }

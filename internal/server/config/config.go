@@ -187,7 +187,6 @@ func Default() Config {
 		AutoSplitBytes:        8 << 30,
 		AutoSplitLoad:         placement.BySaturation,
 		SnapshotRate:          32 << 20, // 8 GiB take less than five minutes
-		CompareInterval:       node.CompareIntervalDefault,
 		Timers: timing.Settings{
 			Election: timing.ElectionDefault, Heartbeat: timing.HeartbeatDefault,
 		},

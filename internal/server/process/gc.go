@@ -11,8 +11,8 @@ import (
 // what has pointers, and most of a server's heap is buffers and cached values. So after each
 // collection the room until the next one is set by the part with pointers.
 const (
-	roomPerScanned = 3
-	roomBytesLeast = 96 << 20
+	roomPerScanned = 2
+	roomBytesLeast = 24 << 20
 	// The room is within these percentages of the live heap.
 	roomPercentLeast = 30
 	roomPercentMax   = 600

@@ -13,9 +13,9 @@ func TestRoomOfHeap(t *testing.T) {
 		want          int
 	}{
 		"empty":        {0, 0, 600},
-		"pointers":     {300 * mib, 300 * mib, 300},
-		"some buffers": {96 * mib, 8 * mib, 100},
-		"half buffers": {400 * mib, 200 * mib, 150},
+		"pointers":     {300 * mib, 300 * mib, 200},
+		"some buffers": {24 * mib, 8 * mib, 100},
+		"half buffers": {400 * mib, 200 * mib, 100},
 		"all buffers":  {4000 * mib, 8 * mib, 30},
 	} {
 		if got := roomPercent(c.live, c.scanned); got != c.want {

@@ -21,4 +21,7 @@ type FileLister interface {
 	Files() ([]File, error)
 	// CheckManifest verifies what lists them, as a start would. See File.Changes.
 	CheckManifest() error
+	// LimitCache sets the size of the block cache, up to Options.CacheBytes. Call it each second,
+	// from one goroutine: Pebble's memtables come and go, and take their memory from the cache.
+	LimitCache(bytes int64)
 }

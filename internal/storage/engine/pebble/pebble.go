@@ -68,6 +68,7 @@ type Engine struct {
 	// closingSnapshots counts the goroutines of snapshot.Close.
 	closingSnapshots sync.WaitGroup
 	parts            partSizes
+	limit            cacheLimit
 }
 
 var _ engine.Engine = (*Engine)(nil)
@@ -137,7 +138,8 @@ func (e *Engine) open() error {
 	}
 	e.badNotes = found.note
 	e.noting = newRecordingFS(e, ledger, blobs)
-	e.options.FS = e.noting
+	e.options.FS, e.options.Cache = e.noting, pebble.NewCache(e.options.CacheSize)
+	defer e.options.Cache.Unref() // Pebble holds it until Close
 	if e.db, err = pebble.Open(e.dir, e.options); err != nil {
 		e.scheduler.Unregister() // Pebble leaves that out
 		return errors.Join(e.openDamage(err), e.noting.close())

@@ -82,6 +82,8 @@ rocks_result rocks_ingest(rocks_db* db, const char* const* paths, size_t n);
 
 // rocks_number is a property of RocksDB that is a number, 0 if there is none.
 uint64_t rocks_number(rocks_db* db, const char* name);
+// rocks_limit_cache sets the size of the block cache.
+void rocks_limit_cache(rocks_db* db, uint64_t bytes);
 // rocks_reads are how often reads found a block in the cache or not, and were spared a table
 // by its filter or not, in this order.
 void rocks_reads(rocks_db* db, uint64_t counts[4]);

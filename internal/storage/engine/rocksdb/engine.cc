@@ -384,6 +384,10 @@ uint64_t rocks_number(rocks_db* d, const char* name) {
   return d->db->GetProperty(name, &text) ? std::strtoull(text.c_str(), nullptr, 10) : 0;
 }
 
+void rocks_limit_cache(rocks_db* d, uint64_t bytes) {
+  d->options.table_factory->GetOptions<BlockBasedTableOptions>()->block_cache->SetCapacity(bytes);
+}
+
 void rocks_reads(rocks_db* d, uint64_t counts[4]) {
   const Statistics& s = *d->options.statistics;
   counts[0] = s.getTickerCount(BLOCK_CACHE_HIT);

@@ -28,6 +28,14 @@ func (e *Engine) number(name string) int64 {
 	return int64(C.rocks_number(e.db, text))
 }
 
+// LimitCache implements engine.FileLister.
+func (e *Engine) LimitCache(bytes int64) {
+	if e.enter() == nil {
+		defer e.leave()
+		C.rocks_limit_cache(e.db, C.uint64_t(min(bytes, e.CacheBytes)))
+	}
+}
+
 // DiskUsage implements engine.Engine. It includes the memtables, since nothing may
 // prevent their flush.
 func (e *Engine) DiskUsage() (bytes, inUse int64) {
