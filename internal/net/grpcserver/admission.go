@@ -30,11 +30,12 @@ func (e ConnRefusedError) Error() string { return string(e) }
 // Slot accounts for an admitted call until it ends, and for its messages. Its methods must not
 // block.
 type Slot interface {
-	// Reserve is called with the length of a message before it is read, or with that of long
-	// metadata. An error fails the call; for a message of a stream it resets that.
+	// Reserve is called with the length of a message before it is read, with that of long
+	// metadata, and as a unary request is decompressed. An error fails the call; for a message of a
+	// stream it resets that.
 	Reserve(bytes int) error
-	// Charge adds bytes that are in memory already: a unary response, or a decompressed unary
-	// request. It gives back those of a stream's messages, also after Release.
+	// Charge adds bytes that are in memory already: a unary response. It gives back those of a
+	// stream's messages, also after Release.
 	Charge(bytes int)
 	// Release ends the call. bytes is the total passed to Reserve and Charge, except for the
 	// messages of a stream.
@@ -119,7 +120,7 @@ var errCallEnded = errors.New("grpcserver: the call is over")
 // bufferBytes is the memory of an empty message that waits in a stream.
 const bufferBytes = 64
 
-// reserve calls Slot.Reserve for a message. The input's lock is held.
+// reserve calls Slot.Reserve for a message. The input's lock is held, unless a unary handler calls.
 func (st *stream) reserve(bytes int) error {
 	s := &st.admission
 	if s.slot == nil {

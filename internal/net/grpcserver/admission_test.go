@@ -2,6 +2,7 @@ package grpcserver_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"encoding/binary"
 	"io"
@@ -350,5 +351,28 @@ func TestResponsesAreCharged(t *testing.T) {
 		r.must(r.WriteWindowUpdate(1, 1000))
 		synctest.Wait()
 		space.check(t, 0, map[codes.Code]int{codes.OK: 1})
+	})
+}
+
+func TestDecompressedBytesAreReserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := &fakeLimit{most: 50_000, ended: map[codes.Code]int{}}
+		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
+		r := rawFrames(t, dial())
+		r.greet()
+		encoding := hpack.HeaderField{Name: "grpc-encoding", Value: "gzip"}
+		for i, size := range []int{10_000, 100_000} {
+			packed := bytes.NewBuffer([]byte{1, 0, 0, 0, 0})
+			z := gzip.NewWriter(packed)
+			_, _ = z.Write(message(wrapperspb.Bytes(make([]byte, size)))[5:])
+			r.must(z.Close())
+			binary.BigEndian.PutUint32(packed.Bytes()[1:], uint32(packed.Len()-5))
+			id := uint32(2*i + 1)
+			r.headers(id, false, append(slices.Clone(callFields), encoding))
+			r.must(r.WriteData(id, true, packed.Bytes()))
+			_, _ = r.answer(id)
+		}
+		synctest.Wait()
+		limit.check(t, 0, map[codes.Code]int{codes.OK: 1, codes.ResourceExhausted: 1})
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -208,21 +209,37 @@ func (st *stream) decompress(b *buffer) ([]byte, error) {
 		return nil, status.Error(codes.Internal,
 			"grpc: compressed flag set with identity or empty encoding")
 	}
-	limit := st.conn.server.opts.MessageBytesMax
 	r, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress: %v", err)
 	}
-	plain, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
-	switch {
-	case err != nil:
-		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress: %v", err)
-	case len(plain) > limit:
-		return nil, status.Errorf(codes.ResourceExhausted,
-			"grpc: received message after decompression larger than max %d", limit)
+	return st.inflate(r, 2*len(data))
+}
+
+// inflate reads a decompressed message, which may have about size bytes. A unary call reserves the
+// memory before each step, since a few bytes can stand for the longest message.
+func (st *stream) inflate(r io.Reader, size int) (plain []byte, _ error) {
+	limit := st.conn.server.opts.MessageBytesMax
+	for len(plain) <= limit {
+		if len(plain) == cap(plain) {
+			more := min(max(size, len(plain)), limit+1-len(plain))
+			if st.method.unary != nil {
+				if err := st.reserve(more); err != nil {
+					return nil, err
+				}
+			}
+			plain = append(make([]byte, 0, len(plain)+more), plain...)
+		}
+		n, err := r.Read(plain[len(plain):cap(plain)])
+		switch plain = plain[:len(plain)+n]; {
+		case errors.Is(err, io.EOF) && len(plain) <= limit:
+			return plain, nil
+		case err != nil && !errors.Is(err, io.EOF):
+			return nil, status.Errorf(codes.Internal, "grpc: failed to decompress: %v", err)
+		}
 	}
-	st.charge(len(plain))
-	return plain, nil
+	return nil, status.Errorf(codes.ResourceExhausted,
+		"grpc: received message after decompression larger than max %d", limit)
 }
 
 // takeWindowToReturn returns how many bytes to return to the client's window now: none
