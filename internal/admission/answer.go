@@ -127,7 +127,10 @@ func (l *Ledger) awaitInTime(ctx context.Context, r Resource, n int64) (*Hold, e
 	wait := waitBudget(ctx, ListWaitTimeouts*l.cfg.RequestTimeout)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return l.Await(ctx, r, min(n, l.Size(r)/2))
+	if r != Transactions { // which never need more than there is
+		n = min(n, l.Size(r)/2)
+	}
+	return l.Await(ctx, r, n)
 }
 
 // expected returns the memory for a connection's next answer.

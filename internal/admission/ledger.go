@@ -236,8 +236,9 @@ func (l *Ledger) holder(a *Account) kv.Holder {
 	held := func(r Resource) int64 { return l.books[r].held[a] }
 	requests, written := a.inFlight()
 	h := kv.Holder{
-		Name: a.name, Requests: requests, RequestBytes: written + held(Messages),
-		AnswerBytes: held(Answers) + held(LongAnswers), EventBytes: held(Events),
+		Name: a.name, Requests: requests,
+		RequestBytes: written + held(Messages) + held(Transactions),
+		AnswerBytes:  held(Answers) + held(LongAnswers), EventBytes: held(Events),
 		Connections: held(Connections) + held(guestConnections),
 		Streams:     held(Streams) + held(Calls),
 		Watches:     held(Watches), Leases: held(Leases), PasswordChecks: held(PasswordChecks),

@@ -9,13 +9,15 @@ import (
 // Resource is something of a node that callers hold.
 type Resource uint8
 
-// The resources. The first four are bytes of memory.
+// The resources. The first five are bytes of memory.
 const (
 	// Answers are those of up to one page, LongAnswers those of several.
 	Answers Resource = iota
 	LongAnswers
 	// Messages are the requests that no port counts, and long headers.
 	Messages
+	// Transactions are those with many operations, from before they are decoded to their answer.
+	Transactions
 	Events
 	// Guesses are the gets that are read without memory, to learn their length.
 	Guesses
@@ -60,6 +62,7 @@ var rules = [resources]rule{
 	Answers:          {name: "answer_bytes", size: 512 << 20, factor: 3},
 	LongAnswers:      {name: "long_answer_bytes", size: Unlimited, factor: 1},
 	Messages:         {name: "message_bytes", size: 256 << 20, factor: 3},
+	Transactions:     {name: "transaction_bytes", size: 1 << 30, factor: 3},
 	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
 	Guesses:          {name: "gets_without_memory", size: 32, callerMax: 4},
 	Streams:          {name: "streams", size: 44_000, factor: 3},

@@ -15,9 +15,9 @@ import (
 // fifth for its memtables if the disk does not keep up, a sixteenth for the newest log
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
 // versions in ranges. Half of it may hold responses to long ranges, and an eighth each other
-// responses, pending writes, and unread events. A twelfth is for the messages of streams, and the
-// rest for the garbage collector. Larger sizes than these limits are of little use, except for
-// caches: see blockCacheBytes.
+// responses, pending writes, and unread events. A twelfth is for the messages of streams, a
+// quarter for decoded transactions, and the rest for the garbage collector. Larger sizes than these
+// limits are of little use, except for caches: see blockCacheBytes.
 const (
 	cacheBytesUsual   = 128 << 20
 	cacheBytesMin     = 8 << 20 // of one that is set
@@ -35,6 +35,7 @@ const (
 	longRangeDivisor = 2
 	answerDivisor    = 8
 	messageDivisor   = 12
+	txnDivisor       = 4
 	writeDivisor     = 8
 	watchDivisor     = 8
 )
@@ -106,14 +107,15 @@ func (c *Config) recentBytes() int {
 
 // ledgerDivisors has the bytes of the node's memory for each unit that callers may hold.
 var ledgerDivisors = map[admission.Resource]int64{
-	admission.Answers:     answerDivisor,
-	admission.LongAnswers: longRangeDivisor,
-	admission.Messages:    messageDivisor,
-	admission.Events:      watchDivisor,
-	admission.Streams:     64 << 10,
-	admission.Calls:       64 << 10,
-	admission.Renewals:    96 << 10,
-	admission.Leases:      4 << 10,
+	admission.Answers:      answerDivisor,
+	admission.LongAnswers:  longRangeDivisor,
+	admission.Messages:     messageDivisor,
+	admission.Transactions: txnDivisor,
+	admission.Events:       watchDivisor,
+	admission.Streams:      64 << 10,
+	admission.Calls:        64 << 10,
+	admission.Renewals:     96 << 10,
+	admission.Leases:       4 << 10,
 }
 
 // pendingWriteBytes returns the limit for writes that were received and are not answered yet.

@@ -60,6 +60,12 @@ func (c codec) Unmarshal(data []byte, message any) error {
 	if c.traffic != nil {
 		c.traffic.received.Add(int64(len(data)))
 	}
+	if t, ok := message.(*countedTxn); ok {
+		if !t.admit(data) {
+			return nil
+		}
+		message = &t.request
+	}
 	known := false
 	switch m := message.(type) {
 	case *pb.RangeRequest:

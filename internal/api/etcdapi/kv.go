@@ -27,7 +27,7 @@ func kvDescription() *grpc.ServiceDesc {
 		{MethodName: "Range", Handler: handler((*kvServer).get)},
 		{MethodName: "Put", Handler: handler((*kvServer).put)},
 		{MethodName: "DeleteRange", Handler: handler((*kvServer).delete)},
-		{MethodName: "Txn", Handler: handler((*kvServer).txn)},
+		{MethodName: "Txn", Handler: handleTxn},
 		{MethodName: "Compact", Handler: handler((*kvServer).compact)},
 	}
 	return &desc

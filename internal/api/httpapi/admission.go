@@ -41,7 +41,7 @@ func (a *api) limited(port *admission.PortLimiter, handle handler) handler {
 			return err
 		}
 		measured := r.WithContext(request)
-		if rest := a.limits.RequestBytesMax - body; r.ContentLength < 0 && rest > 0 {
+		if rest := a.bodyMax(r) - body; r.ContentLength < 0 && rest > 0 {
 			measured.Body = &growingBody{ReadCloser: r.Body, left: body, grow: func() error {
 				if !ticket.Reserve(rest) {
 					return overloadError(port)
@@ -118,11 +118,19 @@ func (b *growingBody) Read(p []byte) (int, error) {
 // bodySize returns what a request's body counts at first. One of unknown size counts no more than
 // the default limit of a request: at the highest limit, it would keep all others out.
 func (a *api) bodySize(r *http.Request) int {
-	most := int64(a.limits.RequestBytesMax)
+	most := int64(a.bodyMax(r))
 	if r.ContentLength < 0 {
 		return min(int(most), kv.DefaultLimits.RequestBytesMax)
 	}
 	return int(min(r.ContentLength, most))
+}
+
+// bodyMax returns the longest body of a read or a write.
+func (a *api) bodyMax(r *http.Request) int {
+	if r.Pattern == txnRoute {
+		return txnBytesPerByte * a.limits.RequestBytesMax
+	}
+	return a.limits.RequestBytesMax
 }
 
 // wasServed reports whether a request counts as throughput: it succeeded, or failed through

@@ -190,3 +190,64 @@ func TestListsWaitForRoom(t *testing.T) {
 		}
 	})
 }
+
+// nestedGets returns a transaction of n transactions with 50 gets each.
+func nestedGets(n int) string {
+	then := func(op string, n int) string {
+		return `{"then":[` + strings.Repeat(op+",", n-1) + op + `]}`
+	}
+	return then(`{"txn":`+then(`{"get":{"key":"[a,\"]"}}`, 50)+`}`, n)
+}
+
+// TestTransactionsAreCountedBeforeDecoding: the bodies that are refused end in garbage, which
+// decoding would report.
+func TestTransactionsAreCountedBeforeDecoding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ledger := admission.NewLedger(admission.Config{})
+		ledger.SetSize(admission.Transactions, 1<<20)
+		api := httpapi.New(stuck{}, httpapi.Options{Ledger: ledger})
+		const timeout = 5 * time.Second // of each call of the store
+		var asking sync.WaitGroup
+		for _, c := range []struct {
+			body, want string
+			after      time.Duration
+		}{
+			{nestedGets(15), "timeout", timeout},
+			{nestedGets(15), "timeout", 2 * timeout},
+			{`{"then":[{"get":{"key":"a"}}]}`, "timeout", timeout},
+			{nestedGets(30) + "?", "it has 1530 compares and operations", 0},
+			{`{"compare":[` + strings.Repeat("0,", 5000), "longer than max-txn-ops", 0},
+			{"\xff\xfe[\x00\"\x00\x22\x22\"\x00" + strings.Repeat(",\x00", 5000), "max-txn-ops", 0},
+		} {
+			asking.Go(func() {
+				began := time.Now()
+				got := do(api, "POST", "/v1/txn", c.body).Body.String()
+				if !strings.Contains(got, c.want) || time.Since(began) != c.after {
+					t.Errorf("%.40q: after %v: %s", c.body, time.Since(began), got)
+				}
+			})
+			synctest.Wait()
+		}
+		asking.Wait()
+		if held := ledger.Holders(); len(held) > 0 {
+			t.Errorf("afterwards: %+v", held)
+		}
+	})
+}
+
+// A transaction in JSON may be several times as long as the limit of a request.
+func TestLongTransactionCountsWithItsBody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ledger := admission.NewLedger(admission.Config{})
+		api := httpapi.New(stuck{}, httpapi.Options{Ledger: ledger})
+		body := "{}" + strings.Repeat(" ", 2<<20)
+		var asking sync.WaitGroup
+		asking.Go(func() { do(api, "POST", "/v1/txn", body) })
+		synctest.Wait()
+		_, writes := ledger.PortLimiters()
+		if _, bytes := writes.Live(); bytes != int64(len(body)) {
+			t.Errorf("the port counts %d bytes of %d", bytes, len(body))
+		}
+		asking.Wait()
+	})
+}

@@ -43,7 +43,7 @@ func (a *api) routes(opts Options) []route {
 			{"DELETE", a.writing(a.deleteKey)},
 		}},
 		{"/v1/folders", inTenant, []method{{"GET", a.reading(a.listFolder)}}},
-		{"/v1/txn", inTenant, []method{{"POST", a.writing(a.txn)}}},
+		{txnRoute, inTenant, []method{{"POST", a.writing(a.txn)}}},
 		{watchRoute, inTenant, []method{{"GET", a.orAt(1, watches.watch)}}},
 		{watchRoute + "/{name}" + progressSuffix, inTenant, []method{
 			{"POST", watches.askProgress},

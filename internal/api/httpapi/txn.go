@@ -3,23 +3,37 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// txnBytesPerByte is how much larger a transaction may be in JSON: base64 turns 3 bytes
-// into 4, escapes 1 into 6, and there are field names.
-const txnBytesPerByte = 7
+const (
+	txnRoute = "/v1/txn"
+	// txnBytesPerByte is how much larger a transaction may be in JSON: base64 turns 3 bytes
+	// into 4, escapes 1 into 6, and there are field names.
+	txnBytesPerByte = 7
+	// txnCopies is how often decoding copies a body.
+	txnCopies = 4
+)
 
 // txn handles POST /v1/txn.
 func (a *api) txn(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
 	}
-	body, err := readBody(w, r, txnBytesPerByte*a.limits.RequestBytesMax)
+	body, err := readBody(w, r, a.bodyMax(r))
 	if err != nil {
 		return err
 	}
+	ops, longest := kvjson.CountElements(body)
+	held, err := a.ledger.AwaitTxn(r.Context(), admission.Outline{
+		Ops: ops, TooMany: longest > a.limits.OpsMax, Bytes: txnCopies * len(body),
+	})
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	var j kvjson.Txn
 	if err := kvjson.Decode(body, &j); err != nil {
 		return err

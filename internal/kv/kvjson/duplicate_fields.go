@@ -42,8 +42,9 @@ func findDuplicateField(body []byte) int {
 }
 
 // stringEnd returns the offset just past the closing quote of the string that starts at i.
+// Without such a quote, it is beyond the body.
 func stringEnd(body []byte, i int) int {
-	for i++; body[i] != '"'; i++ {
+	for i++; i < len(body) && body[i] != '"'; i++ {
 		if body[i] == '\\' {
 			i++
 		}
