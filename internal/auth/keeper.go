@@ -150,8 +150,6 @@ func (k *Keeper) Close() {
 // poll refreshes the users and roles until ctx ends. Polls overlap: at a distance, a view would
 // expire before the next one has arrived.
 func (k *Keeper) poll(ctx context.Context) {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
 	for first := true; ctx.Err() == nil; first = false {
 		k.stopped.Go(func() {
 			if _, err := k.read(ctx); err != nil && ctx.Err() == nil {
@@ -164,7 +162,7 @@ func (k *Keeper) poll(ctx context.Context) {
 			k.noteUsers()
 		})
 		select {
-		case <-ticker.C:
+		case <-sched.Beat(pollInterval):
 		case <-k.pollNow:
 		case <-ctx.Done():
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/pace"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -30,7 +31,7 @@ func (n *Node) sizeCaches() {
 	limits, written := &n.cacheLimits, uint64(0)
 	limits.recent.Store(recentBytesLeast)
 	limits.blocks.Store(n.cfg.blockCacheBytes())
-	for ok := true; ok; ok = sleep(n.stopping, time.Second) {
+	for ok := true; ok; ok = sched.AwaitBeat(n.stopping, time.Second) {
 		use, total := n.limitRecent(limits.recent.Load())
 		limits.recent.Store(recent.EndSecond(use, recentBytesLeast, int64(n.cfg.recentBytes())))
 		n.writeRate.Store(int64(total - min(written, total)))

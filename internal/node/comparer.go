@@ -20,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/scrub"
 	"github.com/miruvor/miruvor/internal/pace"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -143,7 +144,7 @@ func (c *comparer) setAside(t *thread, job *replica.AsideJob) {
 func (c *comparer) run() {
 	c.scrub(&c.engineFiles, c.engine.(engine.FileLister).Files)
 	c.scrub(&c.otherFiles, c.listOtherFiles)
-	for sleep(c.stopping, time.Second) {
+	for sched.AwaitBeat(c.stopping, time.Second) {
 		facts, kept := c.survey(), aside.Status(c.dir)
 		c.mu.Lock()
 		for _, shard := range facts.Quarantined {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/health"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // disks measures the disks of the log and the engine for the monitor.
@@ -112,7 +113,7 @@ func (d *disks) unwritable() string {
 func (r *resources) proveDisk(d *disk, folders ...string) {
 	part, turn := folders[0], 0
 	durable := part != datadir.LogDir || r.cfg.Durability != DurabilityOS
-	for hasFailed := false; sleep(r.stopping, health.ProofInterval); {
+	for hasFailed := false; sched.AwaitBeat(r.stopping, health.ProofInterval); {
 		err := d.prove(func() error { return r.dir.CheckWritable(part, durable) })
 		if err == nil {
 			err = r.dir.CheckCreates(folders[turn])

@@ -17,8 +17,8 @@ type input struct {
 	request  *worker.Request
 	saved    []*replica.Replica
 	// run is called on the worker's thread.
-	run  func(now wire.Instant, w *worker.Worker)
-	tick bool
+	run   func(now wire.Instant, w *worker.Worker)
+	ticks int
 	// at is when a request or messages were queued.
 	at wire.Instant
 }
@@ -43,7 +43,7 @@ func (b *inbox) put(e input) bool {
 	if b.closed {
 		return false
 	}
-	if e.tick {
+	if e.ticks > 0 {
 		if b.ticked {
 			return true
 		}

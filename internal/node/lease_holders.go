@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // grantedLeases keeps each lease in the ledger, for the caller who was granted it through this
@@ -101,7 +102,7 @@ func (g *grantedLeases) keep(tenant kv.ShardID, alive []kv.LeaseID) {
 
 // forgetEndedLeases runs until the node stops.
 func (n *Node) forgetEndedLeases() {
-	for sleep(n.stopping, time.Second) {
+	for sched.AwaitBeat(n.stopping, time.Second) {
 		for _, tenant := range n.granted.due(time.Second) {
 			of := n.store
 			if tenant != kv.DefaultTenant {

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // mapKeeper applies new shard maps to this node. If the node leads the system shard, it
@@ -133,7 +134,7 @@ func (k *mapKeeper) run() {
 	if len(k.shards.Map().Nodes) == 0 { // now, or it would undo a move in the first second
 		k.noteAnnounced()
 	}
-	for maintained := time.Now(); sleep(k.stopping, followPause); {
+	for maintained := time.Now(); sched.AwaitBeat(k.stopping, followPause); {
 		k.membership.drained.Store(k.isDrained())
 		if err := k.follow(); err != nil {
 			k.fail(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // membership runs the node's lifecycle.Machine, and exchanges its greetings with the peers. It has
@@ -120,8 +121,7 @@ func (m *membership) setPeers(ids []kv.NodeID) {
 
 // run passes events to the machine and carries out its steps, until the node stops.
 func (m *membership) run() {
-	ticker := time.NewTicker(lifecycle.StepInterval)
-	defer ticker.Stop()
+	beat := sched.Beat(lifecycle.StepInterval)
 	for greeted := time.Now(); ; {
 		var err error
 		select {
@@ -131,8 +131,10 @@ func (m *membership) run() {
 			err = m.machine.Heard(m.cfg.hooks.clock(), &hello)
 		case call := <-m.calls:
 			call()
-		case now := <-ticker.C:
-			if m.role() == wire.RoleUndecided || now.Sub(greeted) >= greetPause {
+		case now := <-beat:
+			beat = sched.Beat(lifecycle.StepInterval)
+			isDue := now.Sub(greeted).Round(lifecycle.StepInterval) >= greetPause
+			if isDue || m.role() == wire.RoleUndecided {
 				m.send(m.machine.Member().Greetings())
 				greeted = now
 			}

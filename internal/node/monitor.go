@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // healthTopic asks a node for its health.Facts.
@@ -76,7 +77,7 @@ func (m *monitor) answer([]byte) []byte {
 
 // run makes rounds until the node stops.
 func (m *monitor) run() {
-	for sleep(m.node.stopping, health.TickInterval) {
+	for sched.AwaitBeat(m.node.stopping, health.TickInterval) {
 		if !m.tick() {
 			continue
 		}

@@ -24,6 +24,7 @@ type Node struct {
 	*store
 	*statusRounds
 	*clusterAdmin
+	ticker      *ticker
 	space       *space
 	monitor     *monitor
 	membership  *membership
@@ -122,7 +123,7 @@ func (n *Node) awaitOpened(opened <-chan error) error {
 // newNode creates the parts of a node, and connects them.
 func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
-	n := &Node{resources: r}
+	n := &Node{resources: r, ticker: newTicker(r.cfg.Timers.Settings().Tick())}
 	r.wall.offset = r.cfg.hooks.wallOffset
 	n.space = &space{resources: r}
 	n.monitor = &monitor{node: n}

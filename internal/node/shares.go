@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -36,7 +37,7 @@ func (r *resources) newLedger() *admission.Ledger {
 }
 
 func (n *Node) tickLedger() {
-	for sleep(n.stopping, admission.TickInterval) {
+	for sched.AwaitBeat(n.stopping, admission.TickInterval) {
 		n.ledger.Tick()
 		if h := n.hub.Load(); h != nil {
 			h.tickStreams()

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -43,7 +44,7 @@ const (
 
 // run measures until the node stops.
 func (z *shardSizes) run(r *resources) {
-	for sleep(r.stopping, maintainPause) {
+	for sched.AwaitBeat(r.stopping, maintainPause) {
 		if threads := r.threads.get(); len(threads) > 0 && !time.Now().Before(z.at) {
 			r.calls.measure(time.Now(), r.cfg.Timers.Distance())
 			z.measure(threads, r.engine, &r.cfg, r.log)

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -115,8 +116,6 @@ func (m *measurement) reason() string {
 
 // run checks the disk until the node stops.
 func (s *space) run() {
-	tick := time.NewTicker(spacePause)
-	defer tick.Stop()
 	for i := 0; ; i++ {
 		if err := s.dir.CheckPresent(); err != nil {
 			s.fail(err)
@@ -126,9 +125,7 @@ func (s *space) run() {
 		if m.overQuota() && m.level == health.RoomAmple && i%int(flushPause/spacePause) == 0 {
 			_ = s.engine.Flush() // an engine whose flush fails stops the node
 		}
-		select {
-		case <-tick.C:
-		case <-s.stopping.Done():
+		if !sched.AwaitBeat(s.stopping, spacePause) {
 			return
 		}
 	}

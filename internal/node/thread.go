@@ -128,8 +128,10 @@ func (t *thread) addPrefetch(events []input, u *mvcc.PrefetchSet) {
 func (t *thread) handle(now wire.Instant, e *input) {
 	t.stopwatch.Arrived(e.at)
 	switch {
-	case e.tick:
-		t.worker.Tick(now)
+	case e.ticks > 0:
+		for range e.ticks {
+			t.worker.Tick(now)
+		}
 		t.publishTimings()
 	case e.request != nil:
 		t.worker.Submit(now, *e.request)
@@ -215,6 +217,7 @@ func (t *thread) send(sends []replica.Send) {
 // record is saved, so each starts a new job.
 func (t *thread) save(saves []replica.Save) {
 	for len(saves) > 0 {
+		t.node.ticker.noteWrite()
 		n := 1
 		for n < len(saves) && saves[n].Install == nil {
 			n++

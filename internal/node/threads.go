@@ -92,9 +92,7 @@ func (n *Node) runThreads() {
 		return
 	}
 	n.beginWidening()
-	ticker := time.NewTicker(n.cfg.Timers.Settings().Tick())
-	defer ticker.Stop()
-	for {
+	for ticks := 1; ticks > 0; ticks = n.ticker.await(n.stopping) {
 		if n.threads.get() == nil && n.membership.role() != wire.RoleUndecided {
 			if err := n.startThreads(); err != nil {
 				n.fail(err)
@@ -103,15 +101,10 @@ func (n *Node) runThreads() {
 			n.membership.spreadPeers()
 		}
 		for _, t := range n.threads.get() {
-			t.inbox.put(input{tick: true})
+			t.inbox.put(input{ticks: ticks})
 		}
 		if h := n.hub.Load(); h != nil {
 			h.tick()
-		}
-		select {
-		case <-ticker.C:
-		case <-n.stopping.Done():
-			return
 		}
 	}
 }

@@ -55,11 +55,9 @@ func start(run func(context.Context)) (stop func()) {
 
 // everyInterval calls step until ctx ends, and then once more.
 func everyInterval(ctx context.Context, step func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-sched.Beat(interval):
 			step()
 		case <-ctx.Done():
 			step()

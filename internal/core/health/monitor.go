@@ -85,7 +85,7 @@ func NewMonitor(now wire.Instant, self kv.NodeID) *Monitor {
 // Tick tells that the process runs. It reports whether a round is due.
 func (m *Monitor) Tick(now wire.Instant) bool {
 	m.pauses.tick(now)
-	return time.Duration(now-m.roundAt) >= Interval
+	return time.Duration(now-m.roundAt) > Interval-TickInterval/2 // the last one may have been late
 }
 
 // Facts returns the facts of the last round.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 const (
@@ -201,9 +202,7 @@ func (c *conn) read() (frameKind, []byte, error) {
 // keepAlive sends an empty frame whenever nothing was written for Timing.Idle, and reports
 // the progress of long frames, until the connection fails.
 func (c *conn) keepAlive() {
-	tick := time.NewTicker(c.timing.Idle)
-	defer tick.Stop()
-	idle := newFrame(frameIdle, "")
+	idle, beat := newFrame(frameIdle, ""), sched.Beat(c.timing.Idle)
 	for {
 		select {
 		case <-c.done:
@@ -211,7 +210,8 @@ func (c *conn) keepAlive() {
 		case <-c.progress.due:
 			_ = c.write(newFrame(frameIdle, receivingPayload)) // a failure closes done
 			continue
-		case <-tick.C:
+		case <-beat:
+			beat = sched.Beat(c.timing.Idle)
 		}
 		if c.wroteRecently.Swap(false) {
 			continue
