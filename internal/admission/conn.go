@@ -142,13 +142,6 @@ func (c *Conn) leave() {
 	c.slots = nil
 }
 
-// Conn returns an open connection, or nil.
-func (l *Ledger) Conn(id ConnID) *Conn {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.conns[id]
-}
-
 type connKey struct{}
 
 // WithConn returns a context for the calls of a connection, which may be nil. They are its guest's

@@ -131,9 +131,7 @@ func newClientServer(
 		Registry: registry, ClaimConn: s.claimGatewayConn, NoServices: c.NoGateway, Ledger: ledger,
 	})
 	if err == nil {
-		if err = s.enableTLS(c, registry); err != nil {
-			err = errors.Join(err, s.gateway.Close())
-		}
+		err = s.enableTLS(c, registry)
 	}
 	if err != nil {
 		s.cancel()
@@ -244,7 +242,7 @@ func (s *clientServer) stop(drain time.Duration) error {
 	if s.probes != nil {
 		err = errors.Join(err, s.probes.close())
 	}
-	err = errors.Join(err, s.gateway.Close())
+	s.gateway.Close()
 	s.servers.Wait()
 	s.users.Close()
 	return err

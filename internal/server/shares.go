@@ -3,13 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"net/http"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/portmux"
@@ -30,7 +28,7 @@ func countConns(
 		if counted := ledger.Connect(clientOf(conn)); portmux.OnClose(conn, counted.Close) {
 			ctx = admission.WithConn(ctx, counted)
 		} else {
-			counted.Close() // it is the gateway's
+			counted.Close()
 		}
 		return connContext(ctx, conn)
 	}
@@ -49,8 +47,5 @@ func (s *clientServer) claimGatewayConn(r *http.Request) (*http.Request, error) 
 	token := cmp.Or(r.Header.Get("Grpc-Metadata-Token"), r.Header.Get("Authorization"))
 	c := auth.Credentials{Token: strings.TrimPrefix(token, "Bearer ")}
 	account, conn := s.users.KnownAccount(r.Context(), c), admission.ConnOf(r.Context())
-	if r.Header.Del(etcdapi.ConnHeader); conn != nil {
-		r.Header.Set(etcdapi.ConnHeader, fmt.Sprint(conn.ID))
-	}
 	return r.WithContext(admission.WithAccount(r.Context(), account)), conn.Claim(account)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -84,7 +85,7 @@ func makeCertificates(t *testing.T, dir string) (node, client certs.Files) {
 }
 
 // TestOnePortForAllOverTLS: gRPC, HTTP/1.1 and clients that also offer HTTP/2 get the
-// same keys, and the store gets their certificates.
+// same keys, and the store gets their certificates, except by etcd's JSON API.
 func TestOnePortForAllOverTLS(t *testing.T) {
 	node, alice := makeCertificates(t, t.TempDir())
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -121,7 +122,9 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 	if _, err := etcd.Put(t.Context(), "greeting", "hello"); err != nil {
 		t.Fatal(err)
 	}
-	for _, withHTTP2 := range []bool{true, false} {
+	for i, route := range []string{"PUT /v1/kv/a", "PUT /v1/kv/a", "POST /v3/kv/txn"} {
+		method, path, _ := strings.Cut(route, " ")
+		withHTTP2 := i != 1
 		transport := &http.Transport{
 			TLSClientConfig:   &tls.Config{RootCAs: withCert.RootCAs},
 			ForceAttemptHTTP2: withHTTP2,
@@ -129,7 +132,7 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 		if withHTTP2 {
 			transport.TLSClientConfig.Certificates = withCert.Certificates
 		}
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, url+"/v1/kv/a", nil)
+		req, err := http.NewRequestWithContext(t.Context(), method, url+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,7 +146,7 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 		}
 		transport.CloseIdleConnections()
 	}
-	if want := []string{"alice", "alice", "nobody"}; !slices.Equal(store.guests, want) {
+	if want := []string{"alice", "alice", "nobody", "nobody"}; !slices.Equal(store.guests, want) {
 		t.Errorf("certificates of %q, want %q", store.guests, want)
 	}
 	want := []string{`certificate "alice"`, "address 127.0.0.1"}

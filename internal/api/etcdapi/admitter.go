@@ -2,7 +2,6 @@ package etcdapi
 
 import (
 	"context"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -84,27 +83,7 @@ func (g *admitter) Admit(
 	if err := admission.ConnOf(ctx).Claim(account); err != nil {
 		return nil, grpcserver.ConnRefusedError("etcdserver: " + err.Error())
 	}
-	return g.limiters.admit(g.withConn(ctx), method, account)
-}
-
-// ConnHeader has the admission.ConnID of a request that the JSON gateway passes on.
-const ConnHeader = "Grpc-Metadata-" + connKey
-
-const connKey = "miruvor-conn"
-
-// withConn gives a call of the JSON gateway the connection of the real client.
-func (g *admitter) withConn(ctx context.Context) context.Context {
-	if auth.Address(ctx) != LinkAddress {
-		return ctx
-	}
-	text := strings.Join(metadata.ValueFromIncomingContext(ctx, connKey), ",")
-	id, _ := strconv.ParseUint(text, 10, 64) // no connection has 0
-	return admission.WithConn(ctx, g.limiters.ledger.Conn(admission.ConnID(id)))
-}
-
-// hasStalled is grpcserver.Options.HasStalled.
-func (g *admitter) hasStalled(ctx context.Context, unread time.Duration) bool {
-	return g.limiters.ledger.HasStalled(g.withConn(ctx), unread)
+	return g.limiters.admit(ctx, method, account)
 }
 
 // check checks the metadata of a call: the client's version, and whether it requires a

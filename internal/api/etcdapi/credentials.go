@@ -13,10 +13,6 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
-// LinkAddress is the remote address of the JSON gateway's in-process connections. The
-// real client's address is in the call's metadata.
-const LinkAddress = "bufconn"
-
 // tenantKey is the metadata that names the tenant in which root acts.
 const tenantKey = "miruvor-tenant"
 
@@ -37,13 +33,6 @@ func actsInTenant(name string) bool {
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.
 func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
-	if auth.Address(ctx) == LinkAddress {
-		if from := metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"); len(from) > 0 {
-			list := from[len(from)-1]
-			last := strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
-			ctx = auth.WithAddress(ctx, strings.Clone(last)) // or the meter would keep all of it
-		}
-	}
 	tenant := strings.Join(metadata.ValueFromIncomingContext(ctx, tenantKey), ",")
 	if users == nil || users.Open() && tenant == "" && !stream && !users.HasAuditLog() {
 		return ctx

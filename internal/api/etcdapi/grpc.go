@@ -41,8 +41,8 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 			MinTime: opts.KeepaliveMinTime, Interval: opts.KeepaliveInterval,
 			Timeout: opts.KeepaliveTimeout,
 		},
-		Admitter: admitter, HasStalled: admitter.hasStalled, HoldHeader: a.limiters.holdHeader,
-		IsBusy:      a.limiters.ledger.IsBusy,
+		Admitter: admitter, HasStalled: a.limiters.ledger.HasStalled,
+		HoldHeader: a.limiters.holdHeader, IsBusy: a.limiters.ledger.IsBusy,
 		ConnContext: opts.ConnContext, DialHTTP: opts.DialHTTP, Opened: opts.Opened,
 	})
 	wrapped := middleware{

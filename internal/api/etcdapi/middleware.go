@@ -78,7 +78,7 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			}
 			methodMetrics.observe(err, request.Age())
 		}()
-		ctx = withCredentials(g.admitter.withConn(ctx), g.users, false)
+		ctx = withCredentials(ctx, g.users, false)
 		if err := g.admitCaller(ctx, name, rated); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 			active.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
-		ctx := withCredentials(g.admitter.withConn(stream.Context()), g.users, true)
+		ctx := withCredentials(stream.Context(), g.users, true)
 		ctx, release := g.admitter.trackStream(ctx, name)
 		defer release()
 		if err := g.admitCaller(ctx, name, isRated(name)); err != nil {

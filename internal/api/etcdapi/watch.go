@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/admission"
@@ -54,9 +53,7 @@ type watch struct {
 func (s *watchServer) Watch(client pb.Watch_WatchServer) error {
 	ctx, cancel := context.WithCancelCause(client.Context())
 	defer cancel(nil)
-	if len(metadata.ValueFromIncomingContext(ctx, connKey)) == 0 { // the gateway makes copies
-		ctx = admission.WithSharedEvents(ctx)
-	}
+	ctx = admission.WithSharedEvents(ctx)
 	receiver := &watchReceiver{
 		api: s.api, ctx: ctx, end: cancel, client: &watchClient{Watch_WatchServer: client},
 		lanes: map[kv.ShardID]*watchLane{}, firstLane: make(chan *watchLane, 1),

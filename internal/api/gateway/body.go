@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
 const (
@@ -21,7 +23,12 @@ const (
 	bufferCopies = 2
 	// messageTimeout is how long a client may take for a message that has its memory.
 	messageTimeout = 20 * time.Second
+	// A message of up to shortMessageBytes is not recorded: the limit of connections bounds these.
+	shortMessageBytes = 8 << 10
 )
+
+// memory records the headers and bodies of requests.
+type memory struct{ ledger *admission.Ledger }
 
 // countedBody waits for the memory of a long message before it reads on, and so does its client.
 type countedBody struct {
@@ -35,18 +42,20 @@ type countedBody struct {
 	// most is the length that a message may reach, and covered the one that has its memory.
 	most, covered int
 	held          *admission.Hold
+	// opsMax is that of kv.Limits.
+	opsMax int
 	// isTimed is set from a reservation until the end of its message.
 	isTimed bool
 }
 
 // countBodies returns next, with the memory of its requests' bodies in the ledger.
-func (m memory) countBodies(next http.Handler, messageBytesMax int) http.Handler {
+func (m memory) countBodies(next http.Handler, opts *Options) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, refuse := context.WithCancelCause(r.Context())
 		defer refuse(nil)
 		b := &countedBody{
 			ReadCloser: r.Body, ledger: m.ledger, request: ctx, refuse: refuse,
-			most: messageBytesMax, covered: shortMessageBytes,
+			most: messageBytesMax(opts), covered: shortMessageBytes, opsMax: opts.Limits.OpsMax,
 		}
 		if _, isSocket := w.(*socketWriter); isSocket || isLongRunning(r.URL.Path) {
 			b.control = http.NewResponseController(w)
@@ -79,6 +88,23 @@ func (b *countedBody) cover(length int) (err error) {
 	b.covered, b.isTimed = b.most, true
 	b.setDeadline(time.Now().Add(messageTimeout))
 	return nil
+}
+
+// awaitDecoded waits for the memory to decode a message, as if each element of an array were an
+// operation. The caller releases it before the call, which waits for its own.
+func (b *countedBody) awaitDecoded(text []byte, isTxn bool) (*admission.Hold, error) {
+	all, longest := kvjson.CountElements(text)
+	held, err := b.ledger.AwaitTxn(b.request,
+		admission.Outline{Ops: all, TooMany: isTxn && longest > b.opsMax})
+	switch {
+	case errors.Is(err, kv.ErrTooManyOps):
+		err = rpctypes.ErrTooManyOps
+	case errors.Is(err, kv.ErrTooLarge):
+		err = errMessageTooLarge
+	case err != nil:
+		b.refuse(err)
+	}
+	return held, err
 }
 
 // endMessage gives back what a message has not needed. No other follows an error.
@@ -130,16 +156,16 @@ func answerError(
 // holdHeader reserves the memory of a long header until the request ends. If it returns false, it
 // has answered.
 func (m memory) holdHeader(w http.ResponseWriter, r *http.Request) bool {
-	bytes := len(r.RequestURI)
+	size := len(r.RequestURI)
 	for name, values := range r.Header {
 		for _, value := range values {
-			bytes += len(name) + len(value)
+			size += len(name) + len(value)
 		}
 	}
-	if bytes <= shortMessageBytes {
+	if size <= shortMessageBytes {
 		return true
 	}
-	held, err := m.ledger.Take(r.Context(), admission.Messages, bufferCopies*int64(bytes))
+	held, err := m.ledger.Take(r.Context(), admission.Messages, bufferCopies*int64(size))
 	if held.ReleaseAfter(r.Context()); err != nil {
 		refuseAsTooMany(w, err)
 	}

@@ -65,3 +65,22 @@ func TestLongMessageOfAStreamHasADeadline(t *testing.T) {
 		t.Errorf("after the message, the deadline is in %v", time.Until(at))
 	}
 }
+
+// A short message can be long once it is decoded. These would fail at their last field.
+func TestManyElementsAreRefusedUndecoded(t *testing.T) {
+	ledger := admission.NewLedger(admission.Config{RequestTimeout: 10 * time.Millisecond})
+	ledger.SetSize(admission.Transactions, 1<<20)
+	ledger.Open(t.Context(), admission.Transactions).Set(400 << 10)
+	_, g := newGatewayWith(t, ledger)
+	for ops, want := range map[int]string{
+		100: "must be base64", 1000: "too many requests", 2000: "request is too large",
+		5000: "etcdserver: too many operations in txn request",
+	} {
+		body := strings.NewReader(`{"compare":[` + strings.Repeat("{},", ops) + `{"key":1}]}`)
+		answer := httptest.NewRecorder()
+		g.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "POST", "/v3/kv/txn", body))
+		if !strings.Contains(answer.Body.String(), want) {
+			t.Errorf("%d compares: %d %s", ops, answer.Code, answer.Body)
+		}
+	}
+}

@@ -90,9 +90,7 @@ func serveStore(t *testing.T, store *kvfake.Store) http.Handler {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := g.Close(); err != nil {
-			t.Error(err)
-		}
+		g.Close()
 		services.Stop()
 	})
 	return g

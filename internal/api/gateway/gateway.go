@@ -1,12 +1,11 @@
 // Package gateway serves etcd's HTTP endpoints: the gRPC services as JSON under /v3/, and
 // the version and health routes.
 //
-// It has no logic of its own: code generated from etcd's protos translates JSON to and
-// from calls of the port's gRPC server, over an in-process connection. Other paths go to
-// Options.Next. On every path, cross-site browser requests are rejected first (see
-// browserPolicy).
+// It has no logic of its own: the routes come from etcd's protos, and each request is a call of a
+// handler of the port's gRPC server. Other paths go to Options.Next. On every path, cross-site
+// browser requests are rejected first (see browserPolicy).
 //
-//	            ┌ /v3/… → grpc-gateway ──link──→ grpc.Server → etcdapi
+//	            ┌ /v3/… → call → grpcserver.Server.Call → etcdapi
 //	http.Server ┼ /version, /health, /livez, /readyz → kv.Store, kv.Maintainer
 //	            └ all else → Options.Next
 //
@@ -17,6 +16,7 @@
 //     in base64, defaults omitted. camelCase names are accepted and unknown ones ignored.
 //  3. The size limit applies to each message, not to a stream as a whole. Streaming and
 //     blocking calls are exempt from the server's request deadlines.
+//  4. The JSON of a response is written as it is made, and is never in memory as a whole.
 //
 // Source: etcd's documentation of its gateway (etcd.io/docs/v3.6/dev-guide).
 package gateway
@@ -25,7 +25,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -46,8 +45,7 @@ const (
 
 // Options configure New. Server, Store, Maintainer and Next are needed.
 type Options struct {
-	// Server has etcd's services. The gateway serves one more listener with
-	// it, which ends with Close or when the server stops.
+	// Server has etcd's services.
 	Server     *grpcserver.Server
 	Store      kv.Store
 	Maintainer kv.Maintainer
@@ -85,7 +83,6 @@ type Gateway struct {
 	// services are the routes below /v3/, probes the others.
 	services   *websockets
 	probes     map[string]http.Handler
-	link       *link
 	opened     <-chan struct{}
 	claimConn  func(*http.Request) (*http.Request, error)
 	noServices bool
@@ -98,28 +95,20 @@ func New(opts Options) (*Gateway, error) {
 	if opts.Ledger == nil {
 		opts.Ledger = admission.NewLedger(admission.Config{})
 	}
-	link, err := newLink(opts.Server, memory{opts.Ledger})
+	services, err := newServices(&opts)
 	if err != nil {
 		return nil, err
 	}
-	services, err := newServices(link.conn, &opts)
-	if err != nil {
-		return nil, errors.Join(err, link.close())
-	}
 	return &Gateway{
 		next: opts.Next, browserPolicy: &browserPolicy{hasName: opts.HasName}, services: services,
-		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
+		probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
 		claimConn: opts.ClaimConn, noServices: opts.NoServices, memory: memory{opts.Ledger},
 		apiOrigins: opts.APIOrigins,
 	}, nil
 }
 
-// Close closes the in-process connection, cancelling calls in flight.
-func (g *Gateway) Close() error {
-	err := g.link.close()
-	g.services.close()
-	return err
-}
+// Close ends the websockets, which an http.Server does not, and waits for their handlers.
+func (g *Gateway) Close() { g.services.close() }
 
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -168,7 +157,7 @@ func currentPath(path string) string {
 	return path
 }
 
-// serveService forwards a request under /v3/ to the gRPC server.
+// serveService serves a request under /v3/.
 func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path string) {
 	if !g.awaitOpen(r.Context()) {
 		return

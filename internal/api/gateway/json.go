@@ -10,7 +10,9 @@ import (
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
@@ -18,31 +20,48 @@ import (
 
 // boundedJSON is etcd's JSON marshaler with a size limit on each decoded message.
 type boundedJSON struct {
-	runtime.HTTPBodyMarshaler
+	runtime.JSONPb
 	messageBytesMax int
 }
 
 func newJSON(messageBytesMax int) *boundedJSON {
-	form := &runtime.JSONPb{
+	form := runtime.JSONPb{
 		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
 	}
-	return &boundedJSON{runtime.HTTPBodyMarshaler{Marshaler: form}, messageBytesMax}
+	return &boundedJSON{form, messageBytesMax}
 }
 
-// NewDecoder implements runtime.Marshaler.
+// NewDecoder implements runtime.Marshaler, for protobuf messages.
 func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
 	bounded := &boundedReader{r: r, most: j.messageBytesMax}
 	bounded.counted, _ = r.(*countedBody)
-	decoder := j.HTTPBodyMarshaler.NewDecoder(bounded)
+	decoder := json.NewDecoder(bounded)
 	return runtime.DecoderFunc(func(v any) error {
 		bounded.read = 0
-		err := decoder.Decode(v)
+		var text json.RawMessage
+		err := decoder.Decode(&text)
+		if err == nil {
+			err = j.unmarshal(text, v.(proto.Message), bounded.counted)
+		}
 		if bounded.counted != nil {
 			bounded.counted.endMessage(bounded.read, err)
 		}
 		return readable(err)
 	})
+}
+
+// unmarshal decodes a message of a body, which may be nil, once there is memory for it.
+func (j *boundedJSON) unmarshal(text []byte, into proto.Message, body *countedBody) error {
+	if body != nil && bytes.IndexByte(text, '[') >= 0 {
+		_, isTxn := into.(*pb.TxnRequest)
+		held, err := body.awaitDecoded(text, isTxn)
+		if err != nil {
+			return err
+		}
+		defer held.Release()
+	}
+	return j.UnmarshalOptions.Unmarshal(text, into)
 }
 
 // typeMismatch matches protojson's error about a field. protojson varies the space after

@@ -171,7 +171,7 @@ func newGatewayWith(t *testing.T, ledger *admission.Ledger) (*ailing, *gateway.G
 	t.Cleanup(users.Close)
 	services := etcdapi.New(etcdapi.Options{
 		Store: store, Maintainer: store, Nodes: store, Users: users, Limits: limits,
-		ProgressInterval: 100 * time.Millisecond,
+		ProgressInterval: 100 * time.Millisecond, Ledger: ledger,
 	}).NewServer(etcdapi.ServerOptions{StreamsMax: streamsMax})
 	g, err := gateway.New(gateway.Options{
 		Server: services, Store: store, Maintainer: store, Limits: limits, Ledger: ledger,
@@ -183,9 +183,7 @@ func newGatewayWith(t *testing.T, ledger *admission.Ledger) (*ailing, *gateway.G
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := g.Close(); err != nil {
-			t.Error(err)
-		}
+		g.Close()
 		services.Stop()
 	})
 	return store, g

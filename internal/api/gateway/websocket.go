@@ -122,14 +122,25 @@ func readMessages(conn *websocket.Conn, to *io.PipeWriter) {
 type socketWriter struct {
 	conn   *websocket.Conn
 	header http.Header
+	// line is the part of the line that is not sent yet. frames is set once a part is.
 	line   []byte
+	frames io.WriteCloser
 }
+
+// frameBytesMax is the length at which a line is sent in several frames.
+const frameBytesMax = 256 << 10
 
 // Header implements http.ResponseWriter.
 func (a *socketWriter) Header() http.Header { return a.header }
 
 // SetReadDeadline is for http.ResponseController.
 func (a *socketWriter) SetReadDeadline(at time.Time) error { return a.conn.SetReadDeadline(at) }
+
+// SetWriteDeadline is for http.ResponseController. It can't be undone.
+func (a *socketWriter) SetWriteDeadline(at time.Time) error {
+	time.AfterFunc(time.Until(at), func() { _ = a.conn.Close() }) // each frame resets a deadline
+	return nil
+}
 
 // WriteHeader implements http.ResponseWriter.
 func (a *socketWriter) WriteHeader(int) {}
@@ -143,10 +154,10 @@ func (a *socketWriter) Write(b []byte) (int, error) {
 	for len(b) > 0 {
 		line, rest, whole := bytes.Cut(b, []byte{'\n'})
 		a.line, b = append(a.line, line...), rest
-		if !whole {
+		if !whole && len(a.line) < frameBytesMax {
 			break
 		}
-		if err := a.send(); err != nil {
+		if err := a.send(whole); err != nil {
 			return 0, err
 		}
 	}
@@ -154,13 +165,26 @@ func (a *socketWriter) Write(b []byte) (int, error) {
 }
 
 // finish sends the last line if it is incomplete.
-func (a *socketWriter) finish() { _ = a.send() }
+func (a *socketWriter) finish() { _ = a.send(true) }
 
-func (a *socketWriter) send() error {
+func (a *socketWriter) send(whole bool) (err error) {
 	line := a.line
-	a.line = a.line[:0]
-	if len(line) == 0 {
-		return nil
+	if a.line = line[:0]; whole && cap(line) > shortMessageBytes {
+		a.line = nil
 	}
-	return a.conn.WriteMessage(websocket.TextMessage, line)
+	switch {
+	case a.frames != nil:
+	case len(line) == 0:
+		return nil
+	case whole:
+		return a.conn.WriteMessage(websocket.TextMessage, line)
+	default:
+		if a.frames, err = a.conn.NextWriter(websocket.TextMessage); err != nil {
+			return err
+		}
+	}
+	if _, err = a.frames.Write(line); whole {
+		err, a.frames = errors.Join(err, a.frames.Close()), nil
+	}
+	return err
 }

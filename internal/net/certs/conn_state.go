@@ -26,6 +26,11 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
+// WithoutTLS hides the TLS state in ctx, and with it the client's certificate.
+func WithoutTLS(ctx context.Context) context.Context {
+	return context.WithValue(ctx, connStateKey{}, nil)
+}
+
 func connState(ctx context.Context) *tls.ConnectionState {
 	state, _ := ctx.Value(connStateKey{}).(*tls.ConnectionState)
 	return state

@@ -50,6 +50,8 @@ type admission struct {
 	bytes int
 	// responseMax is set by LimitCharge.
 	responseMax int
+	// measurement is set by EndAfterResponse.
+	measurement Measurement
 }
 
 // admissionKey is the key of a unary call's admission in its context.

@@ -67,8 +67,6 @@ type readState struct {
 	hasSettings bool
 	// lastID is the highest stream id that the client has used.
 	lastID uint32
-	// streamsMax bounds the open streams.
-	streamsMax uint32
 	// lastUnary is the unary call that was opened last, while its message is
 	// incomplete.
 	lastUnary *stream
@@ -105,7 +103,7 @@ func (e *connectionError) Error() string {
 	return "grpcserver: " + e.code.String() + ": " + e.reason
 }
 
-func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
+func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{
 		server: s, net: nc, streams: map[uint32]*stream{}, draining: make(chan struct{}),
 	}
@@ -117,7 +115,6 @@ func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 	}
 	c.base, c.cancel = context.WithCancelCause(base)
 	c.in.buffer = bufio.NewReaderSize(nc, readBufferBytesMin)
-	c.in.streamsMax = streamsMax
 	c.in.requestCache = map[string]request{}
 	c.in.hpack = hpack.NewDecoder(headerTableBytes, c.in.header.add)
 	c.in.hpack.SetMaxStringLength(headerBytesMax)
@@ -125,7 +122,7 @@ func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 	// The settings have to be the first frame.
 	c.out.settings(
 		http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindowBytes},
-		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: streamsMax},
+		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: s.opts.StreamsMax},
 		http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: headerBytesMax},
 	)
 	c.out.windowUpdate(0, connWindowBytes-windowBytesDefault)

@@ -5,7 +5,7 @@
 // It owns connections, streams, flow control and the goroutines of handlers. It serves
 // any service that protoc-gen-go-grpc generates: Server is a grpc.ServiceRegistrar.
 // Header compression comes from golang.org/x/net. Requests that are not gRPC calls are
-// relayed to an HTTP/1.1 server (http.go).
+// relayed to an HTTP/1.1 server (http.go). Call runs a handler for a client of another protocol.
 //
 //	socket ──reader goroutine──> stream ──> handler goroutine
 //	   ^                                         │ answer

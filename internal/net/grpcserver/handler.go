@@ -73,7 +73,7 @@ func (s serverStream) SendMsg(message any) error {
 	}
 	out := newBuffer()
 	defer out.release()
-	if err := s.encode(out, message); err != nil {
+	if err := s.conn.server.encode(out, message); err != nil {
 		return err
 	}
 	return s.send(out.bytes)

@@ -155,9 +155,8 @@ func (st *stream) assemble(part []byte) (rest []byte) {
 		}
 	}
 	size := int(binary.BigEndian.Uint32(b.bytes[1:]))
-	if limit := st.conn.server.opts.MessageBytesMax; size > limit {
-		in.failure = status.Errorf(codes.ResourceExhausted,
-			"grpc: received message larger than max (%d vs. %d)", size, limit)
+	if err := st.conn.server.checkSize(size); err != nil {
+		in.failure = err
 		return nil
 	}
 	if isNew {
@@ -240,6 +239,15 @@ func (st *stream) inflate(r io.Reader, size int) (plain []byte, _ error) {
 	}
 	return nil, status.Errorf(codes.ResourceExhausted,
 		"grpc: received message after decompression larger than max %d", limit)
+}
+
+// checkSize refuses a message that is too long.
+func (s *Server) checkSize(size int) error {
+	if limit := s.opts.MessageBytesMax; size > limit {
+		return status.Errorf(codes.ResourceExhausted,
+			"grpc: received message larger than max (%d vs. %d)", size, limit)
+	}
+	return nil
 }
 
 // takeWindowToReturn returns how many bytes to return to the client's window now: none

@@ -24,24 +24,30 @@ func newPieces(bytes []byte, inserts []Insert) pieces {
 
 // appendTo appends the next n bytes to b. That many must be left.
 func (p *pieces) appendTo(b []byte, n int) []byte {
-	p.left -= n
-	for n > 0 {
+	for end := p.left - n; p.left > end; {
+		b = append(b, p.next(p.left-end)...)
+	}
+	return b
+}
+
+// next returns up to n bytes without a copy, and at least one. n is at most the number left.
+func (p *pieces) next(n int) (part []byte) {
+	for n > 0 && len(part) == 0 {
 		end := len(p.bytes)
 		if len(p.inserts) > 0 {
 			end = p.inserts[0].At
 		}
 		if p.at < end {
-			own := min(n, end-p.at)
-			b = append(b, p.bytes[p.at:p.at+own]...)
-			p.at, n = p.at+own, n-own
-			continue
+			part = p.bytes[p.at:min(p.at+n, end)]
+			p.at += len(part)
+			break
 		}
 		in := &p.inserts[0]
-		taken := min(n, len(in.Bytes))
-		b = append(b, in.Bytes[:taken]...)
-		if in.Bytes, n = in.Bytes[taken:], n-taken; len(in.Bytes) == 0 {
+		part = in.Bytes[:min(n, len(in.Bytes))]
+		if in.Bytes = in.Bytes[len(part):]; len(in.Bytes) == 0 {
 			p.inserts = p.inserts[1:]
 		}
 	}
-	return b
+	p.left -= len(part)
+	return part
 }

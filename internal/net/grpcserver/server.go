@@ -144,13 +144,7 @@ func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo { return s.info }
 
 // Serve accepts connections from l and closes l when it returns. It returns nil after the
 // server was stopped, or the error of l.
-func (s *Server) Serve(l net.Listener) error { return s.serve(l, s.opts.StreamsMax) }
-
-// ServeShared is Serve for connections that carry the calls of many clients. StreamsMax
-// does not apply to them: a few clients' long-lived streams would block all others.
-func (s *Server) ServeShared(l net.Listener) error { return s.serve(l, math.MaxUint32) }
-
-func (s *Server) serve(l net.Listener, streamsMax uint32) error {
+func (s *Server) Serve(l net.Listener) error {
 	if !s.addListener(l) {
 		return errors.Join(net.ErrClosed, l.Close())
 	}
@@ -166,7 +160,7 @@ func (s *Server) serve(l net.Listener, streamsMax uint32) error {
 			}
 			return err
 		}
-		s.accept(nc, streamsMax)
+		s.accept(nc)
 	}
 }
 
@@ -188,8 +182,8 @@ func (s *Server) removeListener(l net.Listener) {
 	_ = l.Close()
 }
 
-func (s *Server) accept(nc net.Conn, streamsMax uint32) {
-	c := newConn(s, nc, streamsMax)
+func (s *Server) accept(nc net.Conn) {
+	c := newConn(s, nc)
 	s.mu.Lock()
 	if s.draining {
 		s.mu.Unlock()

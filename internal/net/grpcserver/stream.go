@@ -40,8 +40,6 @@ type stream struct {
 
 	// header and trailer are metadata set by the handler. Only its goroutine uses them.
 	header, trailer metadata.MD
-	// measurement is set by EndAfterResponse.
-	measurement Measurement
 }
 
 // Measurement measures a call.
@@ -49,7 +47,9 @@ type Measurement interface{ End() }
 
 // EndAfterResponse ends m once the response of a unary call has passed flow control, or the call
 // has failed. ctx must be the context that the handler got.
-func EndAfterResponse(ctx context.Context, m Measurement) { ctx.(*stream).measurement = m }
+func EndAfterResponse(ctx context.Context, m Measurement) {
+	ctx.Value(admissionKey{}).(*admission).measurement = m
+}
 
 // openStream opens a stream for a request, or refuses it.
 func (c *conn) openStream(id uint32, endStream bool, r request) {
@@ -97,7 +97,7 @@ func (c *conn) openStream(id uint32, endStream bool, r request) {
 func (c *conn) addStream(st *stream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.noNewStreams || uint64(len(c.streams)) >= uint64(c.in.streamsMax) {
+	if c.noNewStreams || uint64(len(c.streams)) >= uint64(c.server.opts.StreamsMax) {
 		c.out.reset(st.id, http2.ErrCodeRefusedStream)
 		return false
 	}
@@ -133,14 +133,11 @@ func (st *stream) serveUnary(message *buffer) {
 		if err != nil {
 			return err
 		}
-		if err := st.conn.server.opts.Codec.Unmarshal(data, into); err != nil {
-			return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
-		}
-		return nil
+		return st.conn.server.unmarshal(data, into)
 	}
 	answer, err := m.unary.Handler(m.impl, st, decode, nil)
-	if st.measurement != nil {
-		defer st.measurement.End()
+	if st.admission.measurement != nil {
+		defer st.admission.measurement.End()
 	}
 	if err != nil {
 		st.finish(statusOf(err))
@@ -148,7 +145,7 @@ func (st *stream) serveUnary(message *buffer) {
 	}
 	out := newBuffer()
 	defer out.release()
-	response, err := st.encodeResponse(out, answer)
+	response, err := st.conn.server.encodeResponse(out, answer)
 	if err != nil {
 		st.finish(statusOf(err))
 		return
@@ -157,9 +154,16 @@ func (st *stream) serveUnary(message *buffer) {
 	st.answer(response)
 }
 
+func (s *Server) unmarshal(request []byte, into any) error {
+	if err := s.opts.Codec.Unmarshal(request, into); err != nil {
+		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+	}
+	return nil
+}
+
 // encodeResponse encodes a length-prefixed unary response into the empty buffer out.
-func (st *stream) encodeResponse(out *buffer, message any) (pieces, error) {
-	if codec, ok := st.conn.server.opts.Codec.(InsertCodec); ok {
+func (s *Server) encodeResponse(out *buffer, message any) (pieces, error) {
+	if codec, ok := s.opts.Codec.(InsertCodec); ok {
 		b, inserts := codec.AppendWithout(append(out.bytes, 0, 0, 0, 0, 0), message)
 		if len(inserts) > 0 {
 			out.bytes = b
@@ -168,31 +172,31 @@ func (st *stream) encodeResponse(out *buffer, message any) (pieces, error) {
 			return p, nil
 		}
 	}
-	err := st.encode(out, message)
+	err := s.encode(out, message)
 	return newPieces(out.bytes, nil), err
 }
 
 // encode appends a message with its prefix, or each message of a *Batch.
-func (st *stream) encode(out *buffer, message any) error {
+func (s *Server) encode(out *buffer, message any) error {
 	batch, ok := message.(*Batch)
 	if !ok {
-		return st.encodeOne(out, message)
+		return s.encodeOne(out, message)
 	}
 	for _, m := range *batch {
-		if err := st.encodeOne(out, m); err != nil {
+		if err := s.encodeOne(out, m); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (st *stream) encodeOne(out *buffer, message any) error {
+func (s *Server) encodeOne(out *buffer, message any) error {
 	first := len(out.bytes)
 	if m, ok := message.(Sized); ok {
 		out.grow(first + messageHeadBytes + m.EncodedBytesMax())
 	}
 	b := append(out.bytes, 0, 0, 0, 0, 0)
-	b, err := st.conn.server.opts.Codec.Append(b, message)
+	b, err := s.opts.Codec.Append(b, message)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
