@@ -48,24 +48,25 @@ func (l *Ledger) newAccount(name string) *Account {
 	return a
 }
 
-// Update sets the accounts of users and tenants, by name. Those that stay keep what they hold. With
-// alwaysActive they take turns even while only one makes calls.
-func (l *Ledger) Update(shares map[string]kv.Share, alwaysActive bool) {
+// Update adds or changes the accounts of users and tenants in shares, by name, and removes those in
+// gone. All others stay. With alwaysActive they take turns even while only one makes calls.
+func (l *Ledger) Update(shares map[string]kv.Share, gone []string, alwaysActive bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	next := make(map[string]*Account, len(shares))
+	for _, name := range gone {
+		delete(l.users, name)
+	}
 	for name, share := range shares {
 		a := l.users[name]
 		if a == nil {
 			a = l.newAccount(name)
 		}
 		a.share.Store(&share)
-		next[name] = a
+		l.users[name] = a
 	}
-	l.users = next
 	l.activity.always.Store(alwaysActive)
 	for _, r := range [...]Resource{Connections, Relays} { // guests need none of these
-		if l.books[r].factor = rules[r].factor; len(next) == 1 {
+		if l.books[r].factor = rules[r].factor; len(l.users) == 1 {
 			l.books[r].factor = 0
 		}
 	}

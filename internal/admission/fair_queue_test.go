@@ -17,7 +17,7 @@ import (
 // newTestAccounts returns two active accounts of a new node.
 func newTestAccounts(first, second kv.Share) (a, b *Account) {
 	s := NewLedger(Config{})
-	s.Update(map[string]kv.Share{"a": first, "b": second}, false)
+	s.Update(map[string]kv.Share{"a": first, "b": second}, nil, false)
 	return s.Of("a"), s.Of("b")
 }
 
@@ -194,7 +194,7 @@ func TestQuietAccountsDoNotStarveBusyOne(t *testing.T) {
 		for i := range quiet {
 			shares[fmt.Sprint(i)] = kv.Share{}
 		}
-		s.Update(shares, true)
+		s.Update(shares, nil, true)
 		p := &pipeline{delay: time.Millisecond}
 		for i := range quiet {
 			p.start(s.Of(fmt.Sprint(i)), 4, smallPut)

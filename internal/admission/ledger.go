@@ -55,7 +55,8 @@ func NewLedger(cfg Config) *Ledger {
 		cfg.Now = time.Now
 	}
 	l := &Ledger{
-		cfg: cfg, began: cfg.Now(), guests: map[string]*Account{}, conns: map[ConnID]*Conn{},
+		cfg: cfg, began: cfg.Now(), conns: map[ConnID]*Conn{},
+		users: map[string]*Account{}, guests: map[string]*Account{},
 		queue: fairQueue{now: cfg.Now, window: costWindow{size: windowDefault}},
 	}
 	l.ports[readPort] = newPort(readPort, ReadBytes, &cfg)

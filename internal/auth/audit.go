@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -158,27 +157,8 @@ func (a *auditEntry) changed(before, after *Tables) {
 	if before.Enabled != after.Enabled {
 		a.text("authentication", map[bool]string{true: "enabled", false: "disabled"}[after.Enabled])
 	}
-	var users, roles []string
-	for _, list := range [...][]User{before.Users, after.Users} {
-		for _, u := range list {
-			old, _ := before.User(u.Name)
-			now, _ := after.User(u.Name)
-			if !reflect.DeepEqual(old, now) && !slices.Contains(users, u.Name) {
-				users = append(users, u.Name)
-			}
-		}
-	}
-	for _, list := range [...][]Role{before.Roles, after.Roles} {
-		for _, r := range list {
-			old, _ := before.findRole(r.Name)
-			now, _ := after.findRole(r.Name)
-			if (old >= len(before.Roles) || now >= len(after.Roles) ||
-				!reflect.DeepEqual(before.Roles[old], after.Roles[now])) &&
-				!slices.Contains(roles, r.Name) {
-				roles = append(roles, r.Name)
-			}
-		}
-	}
+	users := differingNames(before.Users, after.Users, userName, (*User).equal)
+	roles := differingNames(before.Roles, after.Roles, roleName, (*Role).equal)
 	if len(users) > 0 {
 		a.text("users", strings.Join(users, ","))
 	}

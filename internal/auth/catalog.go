@@ -27,9 +27,8 @@ func (t *Tables) listing() tenancy.Listing {
 // joined returns the tables of a record with the tenants of a catalog.
 func (t Tables) joined(c *tenancy.Catalog) Tables {
 	record := t
-	t.Tenants, t.Users, t.Held = c.Tenants, slices.Clone(t.Users), nil
-	for i := range t.Users {
-		u := &t.Users[i]
+	t.Tenants, t.Held = c.Tenants, nil
+	t.editTenantUsers(func(u *User) {
 		listed, _ := record.Tenant(u.Tenant)
 		switch now := t.named(u.Tenant); {
 		case listed.Handover.IsClaim():
@@ -38,24 +37,37 @@ func (t Tables) joined(c *tenancy.Catalog) Tables {
 			u.Tenant = DeletedTenant
 		}
 		u.TenantID = 0
-	}
+	})
 	return t.placed(c)
 }
 
 // record is the inverse of joined, for tables that a change has made of a view's.
 func (t Tables) record(v *view) Tables {
-	t.Users = slices.Clone(t.Users)
-	for i := range t.Users {
-		if home := t.named(t.Users[i].Tenant); home != nil {
-			t.Users[i].TenantID = home.Identity()
+	t.editTenantUsers(func(u *User) {
+		if home := t.named(u.Tenant); home != nil {
+			u.TenantID = home.Identity()
 		}
-	}
+	})
 	t.Tenants = slices.DeleteFunc(slices.Clone(t.Tenants), func(e Tenant) bool {
 		return e.Since != 0
 	})
 	rest := t.listing().Rest(v.shards)
 	t.Tenants, t.Dropped = rest.Tenants, rest.Dropped
 	return t
+}
+
+// editTenantUsers calls edit for each user that names a tenant, in a copy of the list.
+func (t *Tables) editTenantUsers(edit func(*User)) {
+	isCopy := false
+	for i := range t.Users {
+		if t.Users[i].Tenant == "" && t.Users[i].TenantID == 0 {
+			continue
+		}
+		if !isCopy {
+			t.Users, isCopy = slices.Clone(t.Users), true
+		}
+		edit(&t.Users[i])
+	}
 }
 
 // latest returns the last view, which may be nil or expired, with the node's catalog. It does not

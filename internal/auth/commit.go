@@ -170,7 +170,8 @@ func (k *Keeper) replace(ctx context.Context, before *view, after Tables) (uint6
 	if err != nil {
 		return 0, fmt.Errorf("users and roles: %w", err)
 	}
-	if len(after.Tenants) > 0 && after.size() > max(kv.RecordBytesMax, before.tables.size()) {
+	if len(after.Tenants) > 0 && after.size() > kv.RecordBytesMax &&
+		after.size() > before.tables.size() {
 		return 0, kv.Because(kv.ErrTooLarge, "users, roles and tenants may take %d KiB together",
 			kv.RecordBytesMax>>10)
 	}

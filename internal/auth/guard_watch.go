@@ -156,7 +156,7 @@ func (w *guardedWatches) recheck(v *view) {
 	u, err := w.currentUser(v)
 	for _, span := range w.spans {
 		if err == nil {
-			err = w.mayContinue(&u, v.rights[u.Name], span)
+			err = w.mayContinue(&u, v.rights(u.Name), span)
 		}
 	}
 	if err != nil && len(w.spans) > 0 && w.refused == nil {

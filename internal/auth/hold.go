@@ -65,7 +65,7 @@ func (s *session) noteMayJoin(u *User, r *rights) error {
 	case !r.root:
 		s.mayJoin.Store(&u.Name)
 	case s.Behalf != "":
-		o := r.view.rights[s.Behalf]
+		o := r.view.rights(s.Behalf)
 		if o != nil && (o.isHeld() || o.home != nil && o.home.HasOwnKeys()) {
 			return errPaused
 		}
@@ -82,7 +82,7 @@ func (k *Keeper) confirmStayed(ctx context.Context, user string) error {
 		if err != nil {
 			return err
 		}
-		switch r := v.rights[user]; {
+		switch r := v.rights(user); {
 		case r == nil:
 		case r.isHeld():
 			return kv.ErrRerouted

@@ -45,6 +45,7 @@ type Keeper struct {
 	policy    Policy
 	passwords *passwords
 	renewals  renewals
+	decoder   decoder
 	known     atomic.Pointer[view]
 	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
@@ -223,7 +224,7 @@ func (k *Keeper) needsMap(r kv.Record, known uint64) bool {
 	if k.host == nil || v != nil && r.Version <= known && !v.confirmed.IsZero() {
 		return false
 	}
-	record, _ := ParseTables(r) // confirm has the error
+	record, _ := k.decoder.parse(r) // confirm has the error
 	if v != nil && r.Version <= known {
 		record = v.record
 	}
@@ -402,7 +403,7 @@ func (k *Keeper) checkIn(
 	if err != nil {
 		return err
 	}
-	r := v.rights[u.Name]
+	r := v.rights(u.Name)
 	meter.From(ctx).SetUser(u.Name, metered(cmp.Or(r.home, defaultTenant)))
 	if r.home == nil {
 		return denied(&u.User, "do anything: its tenant is deleted")

@@ -51,11 +51,11 @@ func (t Tables) placed(c *tenancy.Catalog) Tables {
 // prefix to which a user has read and write access, and to nothing else.
 func (v *view) newDemand(claims bool) *tenancy.Demand {
 	d, used := &tenancy.Demand{Listing: v.record.listing()}, map[*Tenant]bool{}
-	if !v.tables.Enabled {
+	if !v.tables.Enabled || !claims && !v.catalog.HasPrefixes() {
 		return d
 	}
 	for i := range v.tables.Users {
-		r := v.rights[v.tables.Users[i].Name]
+		r := rightsOf(&v.tables, &v.tables.Users[i])
 		used[r.home], used[r.enclosing(v.catalog)] = true, true
 		if keys, ok := r.span(); claims && ok && r.mayRead(keys) && r.mayWrite(keys) &&
 			bytes.Equal(keys.End, kv.PrefixRange(keys.Start).End) {

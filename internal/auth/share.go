@@ -30,17 +30,33 @@ func (t *Tables) shareOf(u *User) (name string, s kv.Share) {
 	return admission.UserName(u.Name), u.Share
 }
 
-// updateAccounts gives the node the shares of a new view.
+// updateAccounts gives the node the shares in which a view differs from the one that it is about to
+// replace.
 func (k *Keeper) updateAccounts(v *view) {
 	if k.policy.Sharer == nil {
 		return
 	}
+	before, after := &Tables{}, &v.tables
+	if old := k.known.Load(); old != nil {
+		before = &old.tables
+	}
 	shares := map[string]kv.Share{}
-	for i := range v.tables.Users {
-		name, share := v.tables.shareOf(&v.tables.Users[i])
+	for _, i := range after.affectedUsers(before) {
+		name, share := after.shareOf(&after.Users[i])
 		shares[name] = share
 	}
-	k.policy.Sharer.Ledger().Update(shares, len(v.tables.Tenants) > 0)
+	var gone []string
+	for _, i := range before.affectedUsers(after) {
+		u := &before.Users[i]
+		name, _ := before.shareOf(u)
+		_, hadTenant := before.findTenant(u.Tenant)
+		_, hasTenant := after.findTenant(u.Tenant)
+		if _, stays := shares[name]; stays || hadTenant && hasTenant && after.hasUsers(u.Tenant) {
+			continue
+		}
+		gone = append(gone, name)
+	}
+	k.policy.Sharer.Ledger().Update(shares, gone, len(after.Tenants) > 0)
 }
 
 // accountCache maps valid Credentials to accounts, until the next poll replaces the view.

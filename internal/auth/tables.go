@@ -180,7 +180,7 @@ func (t *Tables) Role(name string) (Role, error) {
 // notePasswords sets PasswordRevision for users who are new or whose password changed.
 func (t *Tables) notePasswords(before *Tables) {
 	t.Users = slices.Clone(t.Users)
-	for i := range t.Users {
+	for _, i := range t.changedUsers(before) {
 		u := &t.Users[i]
 		old, err := before.User(u.Name)
 		if err != nil || !bytes.Equal(old.PasswordHash, u.PasswordHash) {

@@ -159,7 +159,7 @@ func (k *Keeper) checkNew(ctx context.Context, v *view, n *NewTenant) error {
 		}
 	}
 	isInside := func(u User) bool {
-		keys, ok := v.rights[u.Name].span()
+		keys, ok := rightsOf(&v.tables, &u).span()
 		return ok && kv.PrefixRange(n.Prefix).ContainsRange(keys)
 	}
 	if len(n.Prefix) > 0 && !slices.ContainsFunc(v.tables.Users, isInside) {

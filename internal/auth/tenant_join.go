@@ -24,8 +24,9 @@ type join struct {
 // joins returns those that a change makes. A user that has never had permissions has no keys, and
 // makes none. One that has lost them is refused, since nothing tells which keys are its own.
 func joins(v *view, after *Tables) (all []join, _ error) {
-	for _, u := range after.Users {
-		was, to := v.rights[u.Name], after.named(u.Tenant)
+	for _, i := range after.affectedUsers(&v.tables) {
+		u := &after.Users[i]
+		was, to := v.rights(u.Name), after.named(u.Tenant)
 		switch {
 		case was == nil || was.home != defaultTenant || to == nil || !to.HasOwnKeys():
 		case len(was.read)+len(was.write) > 0:
@@ -42,8 +43,9 @@ func joins(v *view, after *Tables) (all []join, _ error) {
 // noteRevoked marks the users of the default tenant who lose their last permission in a change.
 func (t *Tables) noteRevoked(v *view) {
 	hasAny := func(r *rights) bool { return r != nil && (r.root || len(r.read)+len(r.write) > 0) }
-	for i, u := range t.Users {
-		if u.Tenant == "" && hasAny(v.rights[u.Name]) && !hasAny(rightsOf(t, &u)) {
+	for _, i := range t.affectedUsers(&v.tables) {
+		u := t.Users[i]
+		if u.Tenant == "" && hasAny(v.rights(u.Name)) && !hasAny(rightsOf(t, &u)) {
 			u.Revoked = true
 			t.Users = replaced(t.Users, i, u)
 		}
@@ -94,7 +96,8 @@ func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*vie
 
 // hasNewcomers reports whether a change gives a user to a tenant with a key space of its own.
 func hasNewcomers(before, after *Tables) bool {
-	return slices.ContainsFunc(after.Users, func(u User) bool {
+	return slices.ContainsFunc(after.changedUsers(before), func(i int) bool {
+		u := &after.Users[i]
 		old, _ := before.User(u.Name)
 		to := after.named(u.Tenant)
 		return old.Tenant != u.Tenant && to != nil && to.HasOwnKeys()

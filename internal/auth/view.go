@@ -27,8 +27,9 @@ type view struct {
 	tables  Tables
 	shards  *placement.Map
 	catalog *tenancy.Catalog
-	rights  map[string]*rights
-	demand  func() *tenancy.Demand
+	// rights returns those of a user, always at the same address, or nil if there is no such user.
+	rights func(user string) *rights
+	demand func() *tenancy.Demand
 	// confirmed is the start of the last fetch that found this version current, and fetch
 	// is its number. since is the end of the first such fetch. All are zero for a view
 	// from local storage, and all but since for one from a peer.
@@ -58,7 +59,7 @@ func (v *view) mapVersion() uint64 {
 }
 
 func (k *Keeper) newView(r kv.Record) (*view, error) {
-	t, err := ParseTables(r)
+	t, err := k.decoder.parse(r)
 	if err != nil {
 		return nil, err
 	}
@@ -69,15 +70,33 @@ func (k *Keeper) newView(r kv.Record) (*view, error) {
 // join completes a view that is not published yet, and returns it.
 func (k *Keeper) join(v *view, m *placement.Map) *view {
 	v.shards, v.catalog = m, tenancy.NewCatalog(m, v.record.Tenants)
-	v.tables, v.rights = v.record.joined(v.catalog), make(map[string]*rights, len(v.record.Users))
-	for i := range v.tables.Users {
-		r := rightsOf(&v.tables, &v.tables.Users[i])
-		r.view, r.paused = v, r.enclosing(v.catalog).Paused
-		r.held = slices.Contains(v.record.Held, v.tables.Users[i].Name)
-		v.rights[v.tables.Users[i].Name] = r
-	}
+	v.tables, v.rights = v.record.joined(v.catalog), v.rightsOnDemand()
 	v.demand = sync.OnceValue(func() *tenancy.Demand { return v.newDemand(k.policy.PrefixTenants) })
 	return v
+}
+
+// rightsOnDemand returns view.rights. Most views end before most users have made a call.
+func (v *view) rightsOnDemand() func(string) *rights {
+	var collected sync.Map
+	return func(user string) *rights {
+		r, ok := collected.Load(user)
+		if !ok {
+			i, found := v.tables.findUser(user)
+			if !found {
+				return nil
+			}
+			u := &v.tables.Users[i]
+			r, _ = collected.LoadOrStore(u.Name, v.newRights(u))
+		}
+		return r.(*rights)
+	}
+}
+
+func (v *view) newRights(u *User) *rights {
+	r := rightsOf(&v.tables, u)
+	r.view, r.paused = v, r.enclosing(v.catalog).Paused
+	r.held = slices.Contains(v.record.Held, u.Name)
+	return r
 }
 
 // caller is the user that a call is from.
@@ -120,7 +139,7 @@ func narrowing(before, after *Tables) (narrows bool, tenants []kv.ShardID) {
 	if !after.Enabled || !before.Enabled {
 		return after.Enabled, nil
 	}
-	for i := range before.Users {
+	for _, i := range before.affectedUsers(after) {
 		u := &before.Users[i]
 		now, err := after.User(u.Name)
 		if err == nil && bytes.Equal(now.PasswordHash, u.PasswordHash) && now.Tenant == u.Tenant &&

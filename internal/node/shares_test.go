@@ -14,7 +14,7 @@ func TestCallersAtDifferentNodesTakeTurns(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	for _, n := range c.nodes {
-		n.Ledger().Update(map[string]kv.Share{"a": {}, "b": {}}, false)
+		n.Ledger().Update(map[string]kv.Share{"a": {}, "b": {}}, nil, false)
 	}
 	n := c.nodes[0]
 	if n.Ledger().Of("a").Competes() {

@@ -77,7 +77,7 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		accounts := LedgerOf(1000)
-		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, true)
+		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, nil, true)
 		long := &newLimiters(accounts, time.Second).long
 		reserve := func(name string) error {
 			ctx := admission.WithAccount(t.Context(), accounts.Of(name))

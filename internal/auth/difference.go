@@ -1,0 +1,87 @@
+package auth
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+)
+
+func userName(u *User) string     { return u.Name }
+func roleName(r *Role) string     { return r.Name }
+func tenantName(t *Tenant) string { return t.Name }
+
+// equal compares all fields.
+func (u *User) equal(o *User) bool {
+	return u.Name == o.Name && u.Tenant == o.Tenant && u.TenantID == o.TenantID &&
+		bytes.Equal(u.PasswordHash, o.PasswordHash) && slices.Equal(u.Roles, o.Roles) &&
+		u.Limited == o.Limited && u.Revoked == o.Revoked &&
+		u.PasswordRevision == o.PasswordRevision && u.Share == o.Share
+}
+
+// equal compares all fields.
+func (r *Role) equal(o *Role) bool {
+	return r.Name == o.Name && slices.EqualFunc(r.Permissions, o.Permissions, Permission.Equal)
+}
+
+func equalTenants(a, b *Tenant) bool { return reflect.DeepEqual(a, b) }
+
+// unlike returns the indexes of the entries of list that other lacks, or has with other contents.
+// If the lists are not in the order of their names, it may return more, but never fewer.
+func unlike[T any](list, other []T, name func(*T) string, equal func(a, b *T) bool) (at []int) {
+	if len(list) > 0 && len(list) == len(other) && &list[0] == &other[0] {
+		return nil
+	}
+	for i, j := 0, 0; i < len(list); {
+		switch {
+		case j < len(other) && equal(&list[i], &other[j]):
+			i, j = i+1, j+1
+		case j < len(other) && name(&other[j]) < name(&list[i]):
+			j++
+		default:
+			at, i = append(at, i), i+1
+		}
+	}
+	return at
+}
+
+// differingNames returns those of the entries that are not the same in two lists.
+func differingNames[T any](a, b []T, name func(*T) string, equal func(a, b *T) bool) []string {
+	var names []string
+	for _, i := range unlike(a, b, name, equal) {
+		names = append(names, name(&a[i]))
+	}
+	for _, i := range unlike(b, a, name, equal) {
+		names = append(names, name(&b[i]))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// changedUsers returns the indexes of the users that o lacks, or has with other contents.
+func (t *Tables) changedUsers(o *Tables) []int {
+	return unlike(t.Users, o.Users, userName, (*User).equal)
+}
+
+// affectedUsers is changedUsers, and adds those whose tenant or one of whose roles differs in o.
+// All other users have the same rights and the same share in both tables.
+func (t *Tables) affectedUsers(o *Tables) []int {
+	at := t.changedUsers(o)
+	roles := differingNames(t.Roles, o.Roles, roleName, (*Role).equal)
+	tenants := differingNames(t.Tenants, o.Tenants, tenantName, equalTenants)
+	if len(roles)+len(tenants) == 0 {
+		return at
+	}
+	differs := func(role string) bool {
+		_, found := slices.BinarySearch(roles, role)
+		return found
+	}
+	for i := range t.Users {
+		u := &t.Users[i]
+		if _, found := slices.BinarySearch(tenants, u.Tenant); found ||
+			slices.ContainsFunc(u.Roles, differs) {
+			at = append(at, i)
+		}
+	}
+	slices.Sort(at)
+	return slices.Compact(at)
+}

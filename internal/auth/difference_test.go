@@ -1,0 +1,147 @@
+package auth
+
+import (
+	"fmt"
+	"log/slog"
+	"reflect"
+	"testing"
+	"testing/synctest"
+
+	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/auth/fakehost"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kvfake"
+)
+
+// expectFieldsCompared fails for a field that equal ignores: its change would go unseen.
+func expectFieldsCompared[T any](t *testing.T, equal func(a, b *T) bool) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+		var zero, other T
+		v := reflect.ValueOf(&other).Elem().FieldByIndex(field.Index)
+		for v.Kind() == reflect.Struct {
+			v = v.Field(0)
+		}
+		switch v.Kind() {
+		case reflect.String:
+			v.SetString("x")
+		case reflect.Bool:
+			v.SetBool(true)
+		case reflect.Slice:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		default:
+			v.Set(reflect.ValueOf(1).Convert(v.Type()))
+		}
+		if equal(&zero, &other) {
+			t.Errorf("%T.%s is not compared", zero, field.Name)
+		}
+	}
+}
+
+func TestAllFieldsAreCompared(t *testing.T) {
+	expectFieldsCompared(t, (*User).equal)
+	expectFieldsCompared(t, (*Role).equal)
+	expectFieldsCompared(t, func(a, b *Permission) bool { return a.Equal(*b) })
+}
+
+type sharer struct{ ledger *admission.Ledger }
+
+func (s sharer) Ledger() *admission.Ledger { return s.ledger }
+
+func newSharer() sharer { return sharer{admission.NewLedger(admission.Config{})} }
+
+func TestChangeReachesAffectedUsersAndAccounts(t *testing.T) {
+	key := Permission{Key: []byte("k")}
+	before := Tables{
+		Users: []User{
+			{Name: "a", Roles: []string{"r"}}, {Name: "b", Roles: []string{"q", "r"}},
+			{Name: "c", Tenant: "s"}, {Name: "d", Tenant: "t"}, {Name: "e", Tenant: "t"},
+		},
+		Roles:   []Role{{Name: "r", Permissions: []Permission{key}}},
+		Tenants: []Tenant{{Name: "s"}, {Name: "t"}},
+	}
+	tenants := func(list ...Tenant) Change {
+		return func(t Tables) (Tables, error) { t.Tenants = list; return t, nil }
+	}
+	for i, c := range []struct {
+		change Change
+		// affected are the users of before. Accounts are named by one letter.
+		affected, accounts string
+	}{
+		{AddUser("f", nil), "", "abfst"},
+		{DeleteUser("a"), "a", "bst"},
+		{DeleteUser("c"), "c", "abt"},
+		{DeleteUser("d"), "d", "abst"},
+		{JoinTenant("t", []string{"b"}), "b", "ast"},
+		{AddRole("q"), "b", "abst"},
+		{DeleteRole("r"), "ab", "abst"},
+		{RevokePermission("r", key.Key, nil), "ab", "abst"},
+		{GrantPermission("r", Permission{Key: key.Key, Access: Write}), "ab", "abst"},
+		{tenants(Tenant{Name: "s"}), "de", "abdes"},
+		{tenants(Tenant{Name: "s", Share: kv.Share{Weight: 2}}, before.Tenants[1]), "c", "abst"},
+	} {
+		after, err := c.change(before)
+		k, affected, accounts := &Keeper{policy: Policy{Sharer: newSharer()}}, "", ""
+		for _, v := range []*view{{tables: before}, {tables: after}} {
+			k.updateAccounts(v)
+			k.known.Store(v)
+		}
+		for _, at := range before.affectedUsers(&after) {
+			affected += before.Users[at].Name
+		}
+		for _, letter := range "abcdefst" {
+			name, l := string(letter), k.policy.Ledger()
+			if l.Of(admission.UserName(name)) != nil || l.Of(admission.TenantName(name)) != nil {
+				accounts += name
+			}
+		}
+		if err != nil || affected != c.affected || accounts != c.accounts {
+			t.Errorf("change %d affects %q, and leaves accounts %q: %v", i, affected, accounts, err)
+		}
+	}
+}
+
+// allocsOfChanges counts the allocations of some changes, on the node that makes them and on one
+// that reads them, in a cluster with n users and n roles.
+func allocsOfChanges(t *testing.T, n int) (allocs float64) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, host := AsNode(t.Context()), &fakehost.Host{Store: kvfake.New()}
+		var nodes [2]*Keeper
+		for i := range nodes {
+			nodes[i] = NewKeeper(host, slog.New(slog.DiscardHandler), Policy{Sharer: newSharer()})
+			defer nodes[i].Close()
+		}
+		change := func(c Change) {
+			_, _, err := nodes[1].State(ctx)
+			if err != nil || nodes[0].Change(ctx, c) != nil {
+				t.Fatal("the change has failed", err)
+			}
+		}
+		key := Permission{Key: []byte("k")}
+		change(func(t Tables) (Tables, error) {
+			for i := range n {
+				name := fmt.Sprintf("n%04d", i)
+				t.Users = append(t.Users, User{Name: name, Roles: []string{name}})
+				t.Roles = append(t.Roles, Role{Name: name, Permissions: []Permission{key}})
+			}
+			t.Enabled = true
+			return t, nil
+		})
+		changes := []Change{
+			AddUser("a", nil), AddRole("a"), GrantPermission("a", key), GrantRole("a", "a"),
+			DeleteRole("a"), DeleteUser("a"),
+		}
+		allocs = testing.AllocsPerRun(1, func() {
+			for _, c := range changes {
+				change(c)
+			}
+		})
+	})
+	return allocs
+}
+
+func TestChangeAllocatesNothingForOtherUsers(t *testing.T) {
+	const more = 1000
+	if few, many := allocsOfChanges(t, 1), allocsOfChanges(t, 1+more); many-few >= more {
+		t.Errorf("%v allocations with one user, %v with %d more", few, many, more)
+	}
+}
