@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -20,6 +21,9 @@ var errUnchanged = errors.New("nothing to change")
 func errRootNeeded(what string) error {
 	return kv.Because(ErrNotAllowed, "%s is needed as long as authentication is enabled", what)
 }
+
+// errNameNotText is the error for a name that JSON would store as another, which may be taken.
+func errNameNotText(name string) error { return kv.Invalid("name: %q is not UTF-8", name) }
 
 // withUsers returns the tables with other users, at the next revision.
 func (t Tables) withUsers(users []User) Tables {
@@ -81,6 +85,8 @@ func AddUser(name string, passwordHash []byte) Change {
 		switch {
 		case name == "":
 			return t, ErrUserNameEmpty
+		case !utf8.ValidString(name):
+			return t, errNameNotText(name)
 		case found:
 			return t, ErrUserExists
 		}
@@ -173,6 +179,8 @@ func AddRole(name string) Change {
 		switch {
 		case name == "":
 			return t, ErrRoleNameEmpty
+		case !utf8.ValidString(name):
+			return t, errNameNotText(name)
 		case found:
 			return t, ErrRoleExists
 		}
