@@ -46,6 +46,7 @@ func (c *cluster) watchBounds() watch.Bounds {
 		QueueBytesMax: 2 << 10, AllBytesMax: 6 << 10,
 		BatchBytesMax: 600, RecentBytesMax: 1 << 10,
 		CatchUpsMax: 2, PassWatchesMax: 3,
+		PendingBytesMax: watch.DefaultBounds().PendingBytesMax, // its receivers read no values
 	}
 }
 

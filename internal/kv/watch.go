@@ -31,7 +31,12 @@ type Event struct {
 	// Prev is the previous version, if it was asked for, existed and is not compacted.
 	Prev    *KeyValue
 	Deleted bool
+	// Omitted, unless 0, is the length of the value that Prev lacks: see WatchResponse.Complete.
+	Omitted int32
 }
+
+// DropPrev removes the previous version.
+func (e *Event) DropPrev() { e.Prev, e.Omitted = nil, 0 }
 
 // ByRevision yields the events of each revision. etcd can change a key twice in one, and then only
 // the last change can be read: the other is left out.
@@ -69,6 +74,11 @@ type WatchResponse struct {
 	// Compacted is not 0 if the watch ended because its revision is compacted. It is
 	// then the oldest revision that can still be watched from. No response follows.
 	Compacted Revision
+	// Complete is set if a revision has too many previous values to hold at once. It returns an
+	// event with its Omitted value, which it reads from the store: at the least cost if it is
+	// called for Events in their order, and by one goroutine. After an error, as from a compaction,
+	// the receiver must not pass on a part of the revision as the whole.
+	Complete func(*Event) (*Event, error)
 }
 
 // WatchStream carries any number of watches to one receiver. Next is for one

@@ -159,7 +159,8 @@ func (s *stream) delivered(resp *kv.WatchResponse) {
 	}
 	w.events += int64(len(resp.Events))
 	for i := range resp.Events {
-		w.bytes += pairBytes(&resp.Events[i].KV) + pairBytes(resp.Events[i].Prev)
+		e := &resp.Events[i]
+		w.bytes += pairBytes(&e.KV) + pairBytes(e.Prev) + int64(e.Omitted)
 	}
 	if s.watches[resp.ID] != nil { // else the tenant may be unknown yet
 		w.lag = s.meter.Revision(s.caller.Tenant.Shard) - resp.Revision

@@ -129,12 +129,19 @@ const (
 	watchesMin = 100_000
 )
 
+// Watches hold the previous values of a revision up to this part of the memory for events.
+const (
+	pendingDivisor  = 16
+	pendingBytesMin = 4 << 20
+)
+
 // watchBounds returns the limits of a hub. Events for slow clients get a share of the
 // memory, and the watches as much. One stream may have half of them: etcd's clients put all
 // their watches on one, and a client that leaks them must leave room for the others.
 func watchBounds(memoryBytes int64) watch.Bounds {
 	bounds := watch.DefaultBounds()
 	bounds.AllBytesMax = int(shareOf(memoryBytes, watchDivisor, int64(bounds.AllBytesMax)))
+	bounds.PendingBytesMax = max(bounds.AllBytesMax/pendingDivisor, pendingBytesMin)
 	room := shareOf(memoryBytes, watchDivisor*watchBytes, int64(bounds.WatchesMax))
 	bounds.WatchesMax = max(int(room), watchesMin)
 	bounds.StreamWatchesMax = bounds.WatchesMax / 2

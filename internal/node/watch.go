@@ -27,7 +27,7 @@ func (n *Node) watch(ctx context.Context, of *store) (kv.WatchStream, error) {
 	}
 	s := &watchStream{
 		hub: h, tenant: of.tenant, woken: make(chan struct{}, 1),
-		watches: map[kv.WatchID]chan error{}, answered: &of.answered,
+		watches: map[kv.WatchID]chan error{}, store: of,
 	}
 	s.account, s.counted = admission.AccountOf(ctx), n.ledger.Open(ctx, admission.Watches)
 	s.unread = n.ledger.NewUnread(ctx)
@@ -84,12 +84,11 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 
 // watchStream implements kv.WatchStream. It holds the responses that the client has not read.
 type watchStream struct {
-	hub    *hub
-	id     watch.StreamID
-	tenant kv.ShardID
-	// answered is that of the tenant's store.
-	answered *kv.Highest
-	account  *admission.Account
+	hub     *hub
+	id      watch.StreamID
+	tenant  kv.ShardID
+	store   *store
+	account *admission.Account
 	// counted has one for each entry of watches, until the stream ends.
 	counted *admission.Hold
 	// longKeys has the further watches that one counts as, if its keys exceed shortWatchKeysBytes.
@@ -258,7 +257,10 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	s.charge(d.Bytes)
 	s.unread.Sending(d.Bytes, d.Reserved)
 	if events := d.Response.Events; len(events) > 0 {
-		s.answered.Raise(events[len(events)-1].KV.ModRevision)
+		s.store.answered.Raise(events[len(events)-1].KV.ModRevision)
+	}
+	if d.Omits {
+		d.Response.Complete = s.newOmittedReader(d.Response.Events).complete
 	}
 	s.queue[0] = watch.Delivery{}
 	if s.queue = s.queue[1:]; len(s.queue) == 0 {

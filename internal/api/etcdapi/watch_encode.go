@@ -118,7 +118,11 @@ func (m *eventsMessage) fragments(
 const longPartBytes = 64 << 10
 
 // long returns the message, which has no events yet, with events that are encoded as it is sent.
-func (m *eventsMessage) long(events []kv.Event) *grpcserver.Long {
+// If complete fails, the message ends early. The client then resumes its watches, and learns of a
+// reason that lasts.
+func (m *eventsMessage) long(
+	events []kv.Event, complete func(*kv.Event) (*kv.Event, error),
+) *grpcserver.Long {
 	parts := func(yield func([]byte) bool) {
 		b := m.append(nil)
 		for i := range events {
@@ -128,7 +132,14 @@ func (m *eventsMessage) long(events []kv.Event) *grpcserver.Long {
 				}
 				b = b[:0]
 			}
-			b = appendEvent(b, &events[i])
+			e := &events[i]
+			if e.Omitted > 0 {
+				var err error
+				if e, err = complete(e); err != nil {
+					return
+				}
+			}
+			b = appendEvent(b, e)
 		}
 		yield(b)
 	}
@@ -162,7 +173,11 @@ func eventSize(e *kv.Event) int {
 		size += varintFieldSize(eventType, eventDeletion)
 	}
 	if e.Prev != nil {
-		size += protowire.SizeTag(eventPrev) + protowire.SizeBytes(keyValueSize(e.Prev))
+		prev := keyValueSize(e.Prev)
+		if e.Omitted > 0 {
+			prev += protowire.SizeTag(kvValue) + protowire.SizeBytes(int(e.Omitted))
+		}
+		size += protowire.SizeTag(eventPrev) + protowire.SizeBytes(prev)
 	}
 	return size
 }

@@ -135,7 +135,7 @@ func FuzzEncodedEvents(f *testing.F) {
 		if m.size() != len(want) {
 			t.Errorf("the size is %d, want %d", m.size(), len(want))
 		}
-		long, got := empty.long(events), []byte{}
+		long, got := empty.long(events, nil), []byte{}
 		for part := range long.Parts {
 			got = append(got, part...)
 		}

@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -108,6 +109,9 @@ func (s *watchSender) handleCommand(c command) error {
 	return nil
 }
 
+// eventsBytesMax is the most events that fit into a message.
+const eventsBytesMax = responseBytesMax - 2*headBytes
+
 // sendResponse sends a response of the store to the client.
 func (s *watchSender) sendResponse(resp *kv.WatchResponse) error {
 	if resp.ID == 0 {
@@ -118,16 +122,27 @@ func (s *watchSender) sendResponse(resp *kv.WatchResponse) error {
 	case err != nil || w == nil:
 		return err
 	case resp.Compacted != 0:
-		delete(s.watches, resp.ID)
-		return s.out.put(&pb.WatchResponse{
-			Header: s.api.header(s.commands.ctx, 0), WatchId: w.id, Canceled: true,
-			CompactRevision: int64(resp.Compacted),
-		})
+		return s.endCompacted(w, resp.Compacted, "")
 	case len(resp.Events) == 0:
 		return nil
+	case resp.Complete != nil && !w.fragment && eventsSize(resp.Events) > eventsBytesMax:
+		s.stream.Remove(resp.ID)
+		last := resp.Events[len(resp.Events)-1].KV.ModRevision
+		return s.endCompacted(w, last+1, fmt.Sprintf("etcdserver: the events of revision %d "+
+			"exceed the %d bytes of a message; list again, or watch with fragment",
+			int64(last), eventsBytesMax))
 	}
 	w.idle, w.sentRevision = false, max(w.sentRevision, resp.Revision)
 	return s.sendEvents(w, resp)
+}
+
+// endCompacted ends a watch in the one way that makes etcd's clients list again.
+func (s *watchSender) endCompacted(w *watch, oldest kv.Revision, reason string) error {
+	delete(s.watches, w.storeID)
+	return s.out.put(&pb.WatchResponse{
+		Header: s.api.header(s.commands.ctx, 0), WatchId: w.id, Canceled: true,
+		CompactRevision: int64(oldest), CancelReason: reason,
+	})
 }
 
 // awaitWatch returns the watch with an id, nil if it has ended. The first events of a watch may
@@ -153,21 +168,24 @@ func (s *watchSender) awaitWatch(id kv.WatchID) (*watch, error) {
 func (s *watchSender) sendEvents(w *watch, resp *kv.WatchResponse) error {
 	m := eventsMessage{standing: s.api.standing(s.commands.ctx), revision: resp.Revision, id: w.id}
 	if !w.fragment {
-		return s.sendMessage(m, resp.Events)
+		return s.sendMessage(m, resp.Events, resp)
 	}
 	for part, events := range m.fragments(resp.Events, s.api.fragmentBytes()) {
-		if err := s.sendMessage(part, events); err != nil {
+		if err := s.sendMessage(part, events, resp); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sendMessage sends events in one message.
-func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event) error {
-	encoded := s.api.events.encode(events)
+// sendMessage sends events of a response in one message.
+func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event, of *kv.WatchResponse) error {
+	var encoded *encodedEvents
+	if of.Complete == nil {
+		encoded = s.api.events.encode(events)
+	}
 	if encoded == nil {
-		return s.sendLong(m.long(events))
+		return s.sendLong(m.long(events, of.Complete))
 	}
 	if len(encoded.bytes) > 2*outboxBytesMax { // the outbox would copy them for each stream
 		parts := slices.Values([][]byte{m.append(nil), encoded.bytes})

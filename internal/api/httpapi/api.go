@@ -16,7 +16,8 @@
 //  3. Every response carries Miruvor-Revision. If the store returned none, it is the
 //     highest revision that this API has served.
 //  4. Memory is bounded: requests in flight by limiters, bodies by Limits, JSON responses
-//     and NDJSON streams by a page, and a watch by a revision. Each also has a timeout.
+//     and NDJSON streams by a page, and a watch by the keys of a revision.
+//     Each also has a timeout.
 //  5. No cache may store a response. It depends on the caller, whom a client certificate names
 //     without any header, and tenants have the same revisions and ETags.
 //

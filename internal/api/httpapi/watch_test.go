@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/kvtest"
 )
 
 const ndjson = "application/x-ndjson"
@@ -255,4 +257,31 @@ func metric(t *testing.T, registry *prometheus.Registry, name string) float64 {
 	}
 	t.Fatalf("no metric %s", name)
 	return 0
+}
+
+// A revision is sent with its omitted values, or else the connection is cut before its end.
+func TestOmittedValues(t *testing.T) {
+	for _, lost := range []string{"", "c"} {
+		synctest.Test(t, func(t *testing.T) {
+			fake, net := kvfake.New(), newPipes(t)
+			for _, key := range []string{"a", "b", "c"} {
+				put(t, fake, key, []byte(strings.Repeat(key, 70_000)))
+			}
+			all := kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{}}}}
+			if _, err := fake.Txn(t.Context(), all); err != nil {
+				t.Fatal(err)
+			}
+			net.serve("whole:1", fake)
+			net.serve("omitting:1", kvtest.Omitting{Store: fake, Lost: lost})
+			watch := func(host string) *bufio.Reader {
+				url := "http://" + host + ":1/v1/watch?revision=5&prev"
+				return bufio.NewReader(net.get(url, "Accept", ndjson).Body)
+			}
+			want := readLine(t, watch("whole"))
+			got, err := watch("omitting").ReadString('\n')
+			if lost == "" && got != want || lost != "" && !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("without %q: %d bytes of %d, %v", lost, len(got), len(want), err)
+			}
+		})
+	}
 }

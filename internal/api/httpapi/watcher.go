@@ -153,10 +153,24 @@ func (s *watcher) send(resp *kv.WatchResponse) bool {
 	case len(resp.Events) == 0:
 		return true
 	}
-	return s.sendEvents(resp.Events)
+	return s.sendEvents(resp)
 }
 
-func (s *watcher) sendEvents(events []kv.Event) bool {
+func (s *watcher) sendEvents(resp *kv.WatchResponse) bool {
+	events := resp.Events
+	appendEvent := func(buf []byte, e *kv.Event) []byte {
+		if buf = s.drain(buf); buf == nil {
+			return nil
+		}
+		if e.Omitted > 0 {
+			var err error
+			if e, err = resp.Complete(e); err != nil {
+				// No reason fits amid a message. The client resumes, and learns of one that lasts.
+				panic(http.ErrAbortHandler)
+			}
+		}
+		return kvjson.AppendEvent(buf, e)
+	}
 	s.events.Add(float64(len(events)))
 	s.buf = s.buf[:0]
 	for len(events) > 0 {
@@ -164,7 +178,7 @@ func (s *watcher) sendEvents(events []kv.Event) bool {
 		for n < len(events) && events[n].KV.ModRevision == revision {
 			n++
 		}
-		buf := kvjson.AppendChanges(s.begin(s.buf, "", revision), revision, events[:n], s.drain)
+		buf := kvjson.AppendChanges(s.begin(s.buf, "", revision), revision, events[:n], appendEvent)
 		if buf == nil || s.drain(s.finish(buf)) == nil {
 			return false
 		}

@@ -220,7 +220,7 @@ func (c *catchUp) take(after kv.Revision, events []kv.Event) {
 	bytes := 0
 	for i := range events {
 		if events[i].KV.ModRevision <= c.tenant.floor {
-			events[i].Prev = nil // it is compacted, but a replica that lags may still have it
+			events[i].DropPrev() // it is compacted, but a replica that lags may still have it
 		}
 		bytes += eventSize(&events[i])
 	}

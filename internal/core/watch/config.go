@@ -42,6 +42,9 @@ type Bounds struct {
 	QueueBytesMax, AllBytesMax int
 	// BatchBytesMax bounds the response of a replica, and how far a reader reads ahead in a shard.
 	BatchBytesMax int
+	// PendingBytesMax is how much a reader holds before it omits the previous values in the rest of
+	// a long revision. Receivers read those themselves, a few at a time.
+	PendingBytesMax int
 	// RecentBytesMax bounds the recent events that a group keeps for watches that join
 	// it a little behind.
 	RecentBytesMax int
@@ -57,7 +60,7 @@ func DefaultBounds() Bounds {
 	return Bounds{
 		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 50_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
-		BatchBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
+		BatchBytesMax: 256 << 10, PendingBytesMax: 32 << 20, RecentBytesMax: 256 << 10,
 		CatchUpsMax: 16, PassWatchesMax: 512,
 	}
 }

@@ -94,7 +94,7 @@ func withoutPrev(events []kv.Event) []kv.Event {
 	}
 	bare := slices.Clone(events)
 	for i := range bare {
-		bare[i].Prev = nil
+		bare[i].DropPrev()
 	}
 	return bare
 }
@@ -117,6 +117,8 @@ type batch struct {
 	// first is the index of the first event in the slice, -1 if events is a copy.
 	first int
 	bytes int
+	// reading is the part of bytes with which the receiver reads and sends omitted values.
+	reading int
 	// of is the length of the shared slice.
 	of int
 	// sharers counts the batches of that slice that are isShared.
@@ -137,8 +139,9 @@ func (b *batch) isShared() bool { return b.first >= 0 && 2*len(b.events) > b.of 
 func (b *batch) memory(sharesEncoding bool) int {
 	switch {
 	case b.sharers < 2 || !b.isShared():
-	case b.bytes > longBytes:
-		return b.bytes/b.sharers + partBytes + b.bytes/len(b.events)
+	case b.bytes > longBytes || b.reading > 0:
+		shared := b.bytes - b.reading
+		return shared/b.sharers + partBytes + shared/len(b.events) + b.reading
 	case sharesEncoding:
 		return b.bytes / b.sharers
 	}
@@ -156,7 +159,16 @@ func (b *batch) add(all []kv.Event, i int) {
 	default: // a shared slice has no capacity left, so append copies it
 		b.events, b.first = append(b.events, all[i]), -1
 	}
-	b.bytes += eventSize(&all[i])
+	b.count(&all[i])
+}
+
+// count adds the memory of an event. A receiver holds one omitted value and a part at a time, as
+// read and as encoded.
+func (b *batch) count(e *kv.Event) {
+	b.bytes += eventSize(e)
+	if need := 2 * (partBytes + int(e.Omitted)); e.Omitted > 0 && need > b.reading {
+		b.bytes, b.reading = b.bytes+need-b.reading, need
+	}
 }
 
 // take empties the batch.

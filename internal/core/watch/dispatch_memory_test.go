@@ -25,3 +25,14 @@ func TestWatchesDivideWhatTheyShare(t *testing.T) {
 		}
 	}
 }
+
+func TestEachWatchReadsOmittedValuesItself(t *testing.T) {
+	events := []kv.Event{{Omitted: 1000}, {Omitted: 1_000_000}, {Omitted: 1000}}
+	b := batch{sharers: 100}
+	for i := range events {
+		b.add(events, i)
+	}
+	if got := b.memory(true); got < 2_000_000 || got > 2_000_000+4*partBytes {
+		t.Errorf("it counts %d bytes", got)
+	}
+}

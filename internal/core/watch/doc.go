@@ -35,6 +35,7 @@
 //  2. A watch without a start revision begins after a revision that the oracle returned
 //     after the watch was added.
 //  3. Memory is bounded: the events of a reader by what it asks for, a stream's queue
-//     and overflow in bytes. A stream whose queue is full does not delay the others.
+//     and overflow in bytes. Of a long revision it holds the keys, but few previous values.
+//     A stream whose queue is full does not delay the others.
 //  4. Events are shared by all watches that get them, and never changed.
 package watch

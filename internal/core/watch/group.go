@@ -83,9 +83,10 @@ func (g *group) replay(w *watch) bool {
 	for _, e := range g.recentAfter(w.position()) {
 		if w.wants(&e) && w.req.Contains(e.KV.Key) {
 			if !w.req.PrevKV {
-				e.Prev = nil
+				e.DropPrev()
 			}
-			b.events, b.bytes = append(b.events, e), b.bytes+eventSize(&e)
+			b.events = append(b.events, e)
+			b.count(&e)
 		}
 	}
 	return g.hub.send(w, b, g.pos)

@@ -73,6 +73,8 @@ type Delivery struct {
 	Bytes    int
 	// Reserved is what Config.Reserve was asked for.
 	Reserved int
+	// Omits is set if events have Omitted values. The receiver then sets Response.Complete.
+	Omits bool
 }
 
 // Load has the counters and sizes of a hub.

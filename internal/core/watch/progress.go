@@ -41,7 +41,7 @@ func (h *Hub) startProgress(p *progress, current kv.Revision) {
 func (h *Hub) answerProgress() {
 	h.awaitingProgress = slices.DeleteFunc(h.awaitingProgress, func(s *stream) bool {
 		for len(s.progress) > 0 && s.progress[0].done() && h.hasRoom(s) {
-			h.deliver(s, kv.WatchResponse{Revision: s.progress[0].at}, 0, 0)
+			h.deliver(s, Delivery{Response: kv.WatchResponse{Revision: s.progress[0].at}})
 			s.progress = s.progress[1:]
 		}
 		return len(s.progress) == 0

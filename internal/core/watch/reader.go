@@ -2,6 +2,7 @@ package watch
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -223,13 +224,17 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 		r.compacted(batch.Compacted)
 		return
 	}
-	for i := range batch.Events {
-		c.bytes += eventSize(&batch.Events[i].Event)
+	events, bytes, b := batch.Events, sizeOf(batch.Events), &r.hub.cfg.Bounds
+	isLong := c.next.Revision != 0 || bytes > 2*b.BatchBytesMax
+	if isLong && r.pendingBytes() >= b.PendingBytesMax {
+		events = omitPrevious(events)
+		bytes = sizeOf(events)
 	}
+	c.bytes += bytes
 	if c.upTo == r.mark && batch.UpTo > r.mark {
 		r.atMark--
 	}
-	c.upTo, c.next, c.pending = batch.UpTo, batch.Next, append(c.pending, batch.Events...)
+	c.upTo, c.next, c.pending = batch.UpTo, batch.Next, append(c.pending, events...)
 	if c.target > c.upTo && len(batch.Events) == 0 {
 		r.hub.rpc.Avoid(now, &c.call) // the replica may be cut off from its leader
 	}
@@ -239,6 +244,38 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	}
 	r.advance()
 	r.ask()
+}
+
+func sizeOf(events []wire.ShardEvent) (bytes int) {
+	for i := range events {
+		bytes += eventSize(&events[i].Event)
+	}
+	return bytes
+}
+
+func (r *reader) pendingBytes() (sum int) {
+	for _, c := range r.cursors {
+		sum += c.bytes
+	}
+	return sum
+}
+
+// omitPrevious returns events without their previous values. It copies the rest, which may be part
+// of the same message.
+func omitPrevious(events []wire.ShardEvent) []wire.ShardEvent {
+	if !slices.ContainsFunc(events, func(e wire.ShardEvent) bool { return e.Prev != nil }) {
+		return events
+	}
+	events = slices.Clone(events)
+	for i := range events {
+		e := &events[i]
+		e.KV.Key, e.KV.Value = slices.Clone(e.KV.Key), slices.Clone(e.KV.Value)
+		if e.Prev != nil {
+			e.Prev, e.Omitted = new(*e.Prev), int32(len(e.Prev.Value))
+			e.Prev.Key, e.Prev.Value = e.KV.Key, nil
+		}
+	}
+	return events
 }
 
 // advance passes on the events up to the watermark.

@@ -133,15 +133,16 @@ func (h *Hub) hasRoom(s *stream) bool {
 }
 
 // deliver appends a response to its stream's queue.
-func (h *Hub) deliver(s *stream, resp kv.WatchResponse, bytes, reserved int) {
+func (h *Hub) deliver(s *stream, d Delivery) {
 	if s.ended {
 		return
 	}
-	bytes += responseBytes
-	s.bytes += bytes
-	h.load.QueueBytes += bytes
-	h.load.Events += uint64(len(resp.Events))
-	h.effects.Deliveries = append(h.effects.Deliveries, Delivery{s.id, resp, bytes, reserved})
+	d.Bytes += responseBytes
+	s.bytes += d.Bytes
+	h.load.QueueBytes += d.Bytes
+	h.load.Events += uint64(len(d.Response.Events))
+	d.Stream = s.id
+	h.effects.Deliveries = append(h.effects.Deliveries, d)
 }
 
 // send delivers a batch of events up to upTo to a watch. It returns false, and delivers
@@ -158,14 +159,16 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 		s.starved, s.overflow = true, overflow{}
 		return false
 	}
-	resp := kv.WatchResponse{ID: w.id, Revision: upTo, Events: b.own()}
-	h.deliver(w.stream, resp, b.bytes, reserved)
+	h.deliver(w.stream, Delivery{
+		Response: kv.WatchResponse{ID: w.id, Revision: upTo, Events: b.own()},
+		Bytes:    b.bytes, Reserved: reserved, Omits: b.reading > 0,
+	})
 	w.received += b.bytes
 	return true
 }
 
 // endCompacted ends a watch whose events are compacted.
 func (h *Hub) endCompacted(w *watch, floor kv.Revision) {
-	h.deliver(w.stream, kv.WatchResponse{ID: w.id, Compacted: floor}, 0, 0)
+	h.deliver(w.stream, Delivery{Response: kv.WatchResponse{ID: w.id, Compacted: floor}})
 	h.drop(w)
 }

@@ -76,22 +76,23 @@ func AppendEvent(dst []byte, event *kv.Event) []byte {
 	return append(dst, '}')
 }
 
-// AppendChanges appends the message that tells the events of a revision. Between two events it
-// passes dst to drain, and goes on with the result. So the caller can write out a long message in
-// parts. If drain returns nil, so does AppendChanges.
+// AppendChanges appends the message that tells the events of a revision. appendEvent is
+// AppendEvent, or calls it. It may first write out and empty dst, so that a long message is never
+// whole in memory. If it returns nil, so does AppendChanges.
 func AppendChanges(
-	dst []byte, revision kv.Revision, events []kv.Event, drain func([]byte) []byte,
+	dst []byte, revision kv.Revision, events []kv.Event,
+	appendEvent func([]byte, *kv.Event) []byte,
 ) []byte {
 	dst = append(dst, `{"revision":`...)
 	dst = strconv.AppendInt(dst, int64(revision), 10)
 	dst = append(dst, `,"events":[`...)
 	for i := range events {
 		if i > 0 {
-			if dst = drain(append(dst, ',')); dst == nil {
-				return nil
-			}
+			dst = append(dst, ',')
 		}
-		dst = AppendEvent(dst, &events[i])
+		if dst = appendEvent(dst, &events[i]); dst == nil {
+			return nil
+		}
 	}
 	return append(dst, "]}"...)
 }

@@ -124,9 +124,9 @@ func FuzzMessage(f *testing.F) {
 
 // changes returns the message with the events of a revision, put together from its parts.
 func changes(revision kv.Revision, events []kv.Event) (text []byte) {
-	last := kvjson.AppendChanges(nil, revision, events, func(part []byte) []byte {
+	last := kvjson.AppendChanges(nil, revision, events, func(part []byte, e *kv.Event) []byte {
 		text = append(text, part...)
-		return part[:0]
+		return kvjson.AppendEvent(part[:0], e)
 	})
 	return append(text, last...)
 }

@@ -15,7 +15,8 @@ import (
 type Long struct {
 	// Size is the length of all parts together.
 	Size int
-	// Parts yields the encoding. Each part is valid only until the next.
+	// Parts yields the encoding. Each part is valid only until the next. If it ends early, the
+	// stream is reset, which clients report as Unavailable.
 	Parts iter.Seq[[]byte]
 }
 
@@ -28,11 +29,17 @@ func (st *stream) sendLong(m *Long) error {
 	if err := st.send(binary.BigEndian.AppendUint32([]byte{0}, uint32(m.Size))); err != nil {
 		return err
 	}
+	left := m.Size
 	for part := range m.Parts {
+		left -= len(part)
 		if err := st.send(part); err != nil {
 			st.abort(http2.ErrCodeCancel)
 			return err
 		}
+	}
+	if left > 0 {
+		st.endUnread()
+		return status.Error(codes.Unavailable, "grpc: the rest of a message is not available")
 	}
 	return nil
 }

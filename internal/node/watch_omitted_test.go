@@ -1,0 +1,67 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// A watch holds few of the values that one revision deletes, and can read the others until they
+// are compacted.
+func TestLongRevisionOmitsPreviousValues(t *testing.T) {
+	t.Parallel()
+	t.Run("in parts", func(t *testing.T) { testOmitted(t, 5_000, 60_000) })
+	t.Run("whole from each shard", func(t *testing.T) { testOmitted(t, 10_000, 120_000) })
+}
+
+func testOmitted(t *testing.T, batchBytes, heldMax int) {
+	const keys = 40
+	bounds := watch.DefaultBounds()
+	bounds.BatchBytesMax, bounds.PendingBytesMax = batchBytes, 30_000
+	c := newClusterOf(t, 1, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("k20")}},
+		Config{Durability: DurabilityMemory, hooks: testHooks{watches: bounds}})
+	c.awaitReady(0)
+	n, valueOf := c.nodes[0], func(key string) string { return strings.Repeat(key, 2000) }
+	for i := range keys {
+		key := fmt.Sprintf("k%02d", i)
+		c.put(0, key, valueOf(key))
+	}
+	stream, err := n.Watch(t.Context())
+	if err == nil {
+		_, err = stream.Add(kv.WatchRequest{PrevKV: true})
+	}
+	if err == nil {
+		_, err = n.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{}}}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, held := c.next(stream), 0
+	if len(resp.Events) != keys || resp.Complete == nil {
+		t.Fatalf("%d events; they can be completed: %v", len(resp.Events), resp.Complete != nil)
+	}
+	var omitted *kv.Event
+	for i := range resp.Events {
+		e := &resp.Events[i]
+		if held += len(e.Prev.Value); omitted == nil && e.Omitted > 0 {
+			omitted = e
+		}
+		whole, err := resp.Complete(e)
+		if err != nil || !whole.Deleted || string(whole.Prev.Value) != valueOf(string(e.KV.Key)) {
+			t.Fatalf("%s is not completed: %v", e.KV.Key, err)
+		}
+	}
+	if held > heldMax {
+		t.Errorf("the response holds %d bytes of values", held)
+	}
+	if _, err := n.Compact(t.Context(), c.put(0, "z", "")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := resp.Complete(omitted); !errors.Is(err, kv.ErrCompacted) {
+		t.Errorf("after a compaction: %v", err)
+	}
+}
