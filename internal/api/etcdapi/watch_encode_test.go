@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -229,4 +231,17 @@ func TestSharedEvents(t *testing.T) {
 			t.Errorf("%s: encoded as others", name)
 		}
 	}
+}
+
+func TestSharedEventsAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var shared sharedEvents
+		for range 2 {
+			shared.encode(make([]kv.Event, 1))
+			<-time.After(2 * sharedFor)
+			if shared.slots[0].Load() != nil {
+				t.Error("an idle node keeps events")
+			}
+		}
+	})
 }

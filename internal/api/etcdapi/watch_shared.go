@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -11,6 +12,8 @@ import (
 // is empty. It is safe for concurrent use.
 type sharedEvents struct {
 	slots [sharedSlots]atomic.Pointer[encodedEvents]
+	// clearing is set while a timer will empty the slots.
+	clearing atomic.Bool
 }
 
 const (
@@ -18,6 +21,8 @@ const (
 	sharedSlots = 16
 	// sharedBytesMax bounds the size of each.
 	sharedBytesMax = 2 << 20
+	// sharedFor bounds how long they stay, or an idle node would keep its last long events.
+	sharedFor = time.Second
 )
 
 // encodedEvents are events with their encoding. The store gives the same slice to all
@@ -43,5 +48,15 @@ func (s *sharedEvents) encode(events []kv.Event) *encodedEvents {
 	}
 	e := &encodedEvents{first, len(events), appendEvents(make([]byte, 0, size), events)}
 	slot.Store(e)
+	if !s.clearing.Load() && !s.clearing.Swap(true) {
+		time.AfterFunc(sharedFor, s.clear)
+	}
 	return e
+}
+
+func (s *sharedEvents) clear() {
+	s.clearing.Store(false)
+	for i := range s.slots {
+		s.slots[i].Store(nil)
+	}
 }

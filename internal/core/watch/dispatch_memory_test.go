@@ -1,7 +1,9 @@
 package watch
 
 import (
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -35,4 +37,16 @@ func TestEachWatchReadsOmittedValuesItself(t *testing.T) {
 	if got := b.memory(true); got < 2_000_000 || got > 2_000_000+4*partBytes {
 		t.Errorf("it counts %d bytes", got)
 	}
+}
+
+func TestGroupKeepsNoRoomOfALongRevision(t *testing.T) {
+	g := newBench(t, 1, func(int) kv.Range { return kv.Range{} }).hub.groups.list[0]
+	events := make([]kv.Event, 10_000)
+	g.recent = make([]kv.Event, 0, len(events))
+	room := weak.Make(&g.recent[:1][0])
+	g.take(1, events)
+	if runtime.GC(); room.Value() != nil {
+		t.Errorf("%d recent events keep the room of %d", len(g.recent), len(events))
+	}
+	runtime.KeepAlive(g)
 }

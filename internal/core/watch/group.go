@@ -111,6 +111,9 @@ func (g *group) take(after kv.Revision, events []kv.Event) {
 		g.recent[0] = kv.Event{}
 		g.recent = g.recent[1:]
 	}
+	if len(events) > g.hub.cfg.Bounds.RecentBytesMax/eventBytes { // the rest would keep their room
+		g.recent = append([]kv.Event(nil), g.recent...)
+	}
 }
 
 // skipTo implements owner.
