@@ -134,15 +134,16 @@ func (t *transcoder) base64(n int) {
 	t.text(`"`)
 }
 
+// text and write add nothing after an error, or a part of a message could pass for the whole.
 func (t *transcoder) text(s string) {
-	if _, err := t.out.WriteString(s); err != nil {
-		t.err = err
+	if t.err == nil {
+		_, t.err = t.out.WriteString(s)
 	}
 }
 
 func (t *transcoder) write(b []byte) {
-	if _, err := t.out.Write(b); err != nil {
-		t.err = err
+	if t.err == nil {
+		_, t.err = t.out.Write(b)
 	}
 }
 
