@@ -53,8 +53,11 @@ func TestChangeReachesAffectedUsersAndAccounts(t *testing.T) {
 	key := Permission{Key: []byte("k")}
 	before := Tables{
 		Users: []User{
-			{Name: "a", Roles: []string{"r"}}, {Name: "b", Roles: []string{"q", "r"}},
-			{Name: "c", Tenant: "s"}, {Name: "d", Tenant: "t"}, {Name: "e", Tenant: "t"},
+			{Name: "a", Roles: []string{"r"}},
+			{Name: "b", Roles: []string{"q", "r"}},
+			{Name: "c", Tenant: "s"},
+			{Name: "d", Tenant: "t"},
+			{Name: "e", Tenant: "t"},
 		},
 		Roles:   []Role{{Name: "r", Permissions: []Permission{key}}},
 		Tenants: []Tenant{{Name: "s"}, {Name: "t"}},
