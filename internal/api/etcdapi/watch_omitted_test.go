@@ -51,7 +51,7 @@ func TestOmittedValuesAreSent(t *testing.T) {
 			watchOmitted(t, kvtest.Omitting{}, false),
 			watchOmitted(t, kvtest.Omitting{}, true),
 		} {
-			keys := ""
+			var keys strings.Builder
 			for more := true; more; {
 				resp, err := stream.Recv()
 				if err != nil {
@@ -59,13 +59,13 @@ func TestOmittedValuesAreSent(t *testing.T) {
 				}
 				for _, e := range resp.Events {
 					if bytes.Equal(e.PrevKv.Value, bytes.Repeat(e.Kv.Key, omittedBytes)) {
-						keys += string(e.Kv.Key)
+						keys.WriteString(string(e.Kv.Key))
 					}
 				}
 				more = resp.Fragment
 			}
-			if keys != "abc" {
-				t.Errorf("the values of %q have arrived", keys)
+			if keys.String() != "abc" {
+				t.Errorf("the values of %q have arrived", keys.String())
 			}
 		}
 	})
