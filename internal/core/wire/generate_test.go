@@ -103,6 +103,9 @@ func (g *generator) value(v reflect.Value, depth int) {
 		for _, field := range v.Fields() {
 			g.value(field, depth)
 		}
+		if e, ok := v.Addr().Interface().(*kv.Event); ok {
+			e.Omitted = 0 // a hub sets it once the event has arrived
+		}
 	case reflect.Array: // Stages
 		for i := range v.Len() {
 			v.Index(i).SetInt(int64(g.Uint32()) * int64(time.Microsecond))
