@@ -9,6 +9,7 @@ import (
 // TestGrowth: shards that grow are split while clients work and nodes fail, until no
 // change is left to make.
 func TestGrowth(t *testing.T) {
+	suite.SkipIfQuick(t)
 	seeds := suite.Size[uint64](4, 60)
 	splits := 0
 	for seed := range seeds {

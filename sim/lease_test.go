@@ -6,11 +6,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // If leaders only change by graceful handover, a lease keeps its remaining time, up to
 // the time since the last checkpoint.
 func TestTimeLeftSurvivesHandovers(t *testing.T) {
+	suite.SkipIfQuick(t)
 	asked := 0
 	for seed := range uint64(5) {
 		cfg := Random(seed)

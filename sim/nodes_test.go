@@ -9,6 +9,7 @@ import (
 
 // TestNodesChange: nodes join, leave, and are replaced while clients work and nodes fail.
 func TestNodesChange(t *testing.T) {
+	suite.SkipIfQuick(t)
 	seeds := suite.Size[uint64](4, 40)
 	joins, losses := 0, 0
 	for seed := range seeds {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
@@ -93,7 +94,10 @@ func testAutoCompactionSurvivesRestart(t *testing.T) {
 // TestSpaceReturns overwrites and deletes until a directory is many times larger than
 // its live data, compacts, and waits for the free space. Only the compaction triggers
 // that.
-func TestSpaceReturns(t *testing.T) { virtual.Test(t, testSpaceReturns) }
+func TestSpaceReturns(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testSpaceReturns)
+}
 
 func testSpaceReturns(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{Shards: 2}, Config{

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -86,7 +87,10 @@ func testCompareRebuildsOrRaisesAlarm(t *testing.T) {
 
 // The replicas agree again only after all nodes have restarted. The alarms of their dispute end,
 // and one that an operator has raised since then stays.
-func TestMendedAlarmEndsAfterRestart(t *testing.T) { virtual.Test(t, testMendedAlarmEnds) }
+func TestMendedAlarmEndsAfterRestart(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testMendedAlarmEnds)
+}
 
 func testMendedAlarmEnds(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)

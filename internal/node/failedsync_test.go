@@ -127,6 +127,7 @@ func (r *powerRun) live(n *Node, writes bool) error {
 // TestRestoreAfterFailedSync fails each sync of a restore in turn. The restore reports
 // it, and the next one is durable.
 func TestRestoreAfterFailedSync(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	o := takeOriginal(t)
 	for skip := int64(0); ; skip++ {

@@ -30,6 +30,7 @@ func testReadyAfterShardHasMovedAway(t *testing.T) {
 
 // A restart with the new directory does not end that wait.
 func TestRestartKeepsWaitForFormerShards(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testRestartKeepsWaitForFormerShards)
 }
 

@@ -71,6 +71,7 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 // before the recovered node, so that it begins to found the old cluster. It stops when it finds
 // the new one, and joins at its next start.
 func TestLostNodesJoinRecoveredCluster(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testLostNodesJoinRecoveredCluster)
 }
 
@@ -102,7 +103,10 @@ func testLostNodesJoinRecoveredCluster(t *testing.T) {
 
 // TestEmptiedNodeFindsItsNewID: n3 has left and joined again, and then starts empty while the
 // others are down. It runs under the ID that its settings give until it finds them.
-func TestEmptiedNodeFindsItsNewID(t *testing.T) { virtual.Test(t, testEmptiedNodeFindsItsNewID) }
+func TestEmptiedNodeFindsItsNewID(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testEmptiedNodeFindsItsNewID)
+}
 
 func testEmptiedNodeFindsItsNewID(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)

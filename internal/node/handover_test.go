@@ -12,13 +12,17 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // TestStoppingLeaderAnswers: a leader that has to stop has writes in flight for clients
 // of other nodes. All of them are answered, and none has an unknown outcome. That is also so
 // if it has lost its leaderships a moment before.
-func TestStoppingLeaderAnswers(t *testing.T) { virtual.Test(t, testStoppingLeaderAnswers) }
+func TestStoppingLeaderAnswers(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testStoppingLeaderAnswers)
+}
 
 func testStoppingLeaderAnswers(t *testing.T) {
 	// So that many writes are in flight when the next leader is elected.

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // testAuthority signs for nodes and clients alike.
@@ -116,6 +117,7 @@ const nodeHost, clientHost = "127.0.0.1", "127.0.0.2"
 
 // TestClientIsNoPeer: the nodes have certificates without usages, and not with their names.
 func TestClientIsNoPeer(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	a := newTestAuthority(t)
 	a.plain = true

@@ -66,7 +66,10 @@ func (c *testCluster) awaitRole(i int, role wire.Role) {
 // TestLastButOneCopyComesBack sets two of three directories aside, as people do by
 // hand: nothing can be written. With the second directory put back there are two
 // copies, and the third node gets its own from them.
-func TestLastButOneCopyComesBack(t *testing.T) { virtual.Test(t, testLastButOneCopyComesBack) }
+func TestLastButOneCopyComesBack(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testLastButOneCopyComesBack)
+}
 
 func testLastButOneCopyComesBack(t *testing.T) {
 	c := newTestCluster(t, 3, 2, DurabilityOS)

@@ -202,6 +202,7 @@ func testRecoverOneOfTwoCopies(t *testing.T) {
 
 // TestRecoverRefusesWrongTurns: a shard that has its majority is never recovered.
 func TestRecoverRefusesWrongTurns(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()

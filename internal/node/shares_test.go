@@ -7,9 +7,11 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func TestCallersAtDifferentNodesTakeTurns(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()

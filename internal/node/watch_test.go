@@ -143,6 +143,7 @@ func followOn(
 // Watches of everything, over eight shards, on all nodes, get exactly the events in the
 // history, while nodes are killed that lead some of the shards.
 func TestWatchesThroughKills(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newClusterOf(t, 3, eightShards(), Config{Durability: DurabilityOS})
 	var l live

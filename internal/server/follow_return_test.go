@@ -367,6 +367,7 @@ func testForceFencesTenantsThatMove(t *testing.T) {
 }
 
 func TestReadsAfterClaimAreNotStale(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testReadsAfterClaimAreNotStale)
 }
 

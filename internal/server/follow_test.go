@@ -245,6 +245,7 @@ func testSourceSkipsLostWrites(t *testing.T) {
 }
 
 func TestSourceDiffersBeforeItsLastWrite(t *testing.T) {
+	suite.SkipIfQuick(t)
 	virtual.Test(t, testSourceDiffersBeforeItsLastWrite)
 }
 
@@ -257,7 +258,10 @@ func testSourceDiffersBeforeItsLastWrite(t *testing.T) {
 	b.startOver("its keys differ")
 }
 
-func TestDryRunFindsDirectWriters(t *testing.T) { virtual.Test(t, testDryRunFindsDirectWriters) }
+func TestDryRunFindsDirectWriters(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testDryRunFindsDirectWriters)
+}
 
 func testDryRunFindsDirectWriters(t *testing.T) {
 	a := newCluster(t, "a").start()

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
@@ -174,7 +175,10 @@ func TestStatusNamesTheJoinThatStopsTheReplay(t *testing.T) {
 	}
 }
 
-func TestOldPrimaryHoldsAJoinBack(t *testing.T) { virtual.Test(t, testOldPrimaryHoldsAJoinBack) }
+func TestOldPrimaryHoldsAJoinBack(t *testing.T) {
+	suite.SkipIfQuick(t)
+	virtual.Test(t, testOldPrimaryHoldsAJoinBack)
+}
 
 func testOldPrimaryHoldsAJoinBack(t *testing.T) {
 	a := newTenantHost(t, "a")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/cli/etcdimport"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // flakyStore is a store that sometimes returns an error, although it executes the
@@ -58,6 +59,7 @@ func (s *flakyStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse
 // resumes each time and completes. Every version of a followed key is written once, in
 // order, and transactions stay whole.
 func TestKilled(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range uint64(8) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			inWorld(t, func(w *world) { killed(w, seed) })

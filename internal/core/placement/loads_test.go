@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // busyWorld returns a cluster whose first shard is busy, and can be split.
@@ -125,6 +126,7 @@ func TestBurstMovesNothing(t *testing.T) {
 
 // With any sizes and loads the moves end, and hardly begin again when the load varies.
 func TestLoadComesToRest(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		w := newWorld(t, 4+rng.IntN(6), 5+rng.IntN(60))

@@ -18,6 +18,7 @@ import (
 // TestRenameWithTLS: a renamed node keeps its certificate, which has the old name, also if
 // the others allow only certain names.
 func TestRenameWithTLS(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c, dir := planCluster(t, ""), t.TempDir()
 	c.mustRun("cert", "authority", "--dir", dir)
@@ -52,6 +53,7 @@ func TestRenameWithTLS(t *testing.T) {
 // TestOldCopiesOfMostDirectories follows docs/guide/old-copies.md. Two nodes get copies of
 // directories that were replaced since. They stop, and the third is recovered.
 func TestOldCopiesOfMostDirectories(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := startCluster(t)
 	for _, i := range []int{1, 2} {

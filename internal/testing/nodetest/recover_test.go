@@ -5,10 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestRecoveryRefusesMistakes makes the mistakes that an operator can make with a plan.
 func TestRecoveryRefusesMistakes(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	s := newSite(t, 3)
 	s.found(3, "")

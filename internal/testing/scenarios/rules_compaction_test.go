@@ -12,6 +12,8 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/sim"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // An isolated leader must not refuse a compaction because its revision is too high:
@@ -78,6 +80,7 @@ func TestCompactionSurvivesLeader(t *testing.T) {
 // A compaction of many shards is answered before they have the floor. Reads below it are refused
 // all the same, whichever node takes their revision, and the shards get the floor later.
 func TestCompactionIsAnsweredEarly(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const last = 260
 	prove(t, many(last), func(st *cluster) {
 		st.asleep()

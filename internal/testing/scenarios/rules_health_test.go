@@ -113,7 +113,7 @@ func longPut() worker.Request { return puts("a", strings.Repeat("x", 2000)) }
 // The seed chooses the size of the cluster, its distances, the load and the victims.
 func TestFindingsAreTrue(t *testing.T) {
 	for i, fault := range grayFaults {
-		for seed := range suite.Size(2, 6) {
+		for seed := range suite.Size(1, 6) {
 			t.Run(fmt.Sprint(fault.name, "/", seed), func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(uint64(seed), uint64(i)))
 				nodes := 3 + 2*rng.IntN(2)
@@ -225,6 +225,7 @@ func (st *cluster) stopThoseLetGo(rng *rand.Rand, sick *node) {
 // Each fault is named by the verdict, and its findings end by themselves once it is mended. Before
 // that, a shard moves off the sick node, as in a replacement.
 func TestRemediesEndFindings(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for i, fault := range grayFaults[2:] { // the first two are no faults
 		t.Run(fault.name, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(1, uint64(i)))

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -57,6 +58,7 @@ func (st *cluster) outlive(h *node) {
 // A revived copy commits its whole log, at whichever step of that the power fails. Its shards
 // then get new replicas: on an empty node, and on one that comes back with its old copies.
 func TestRevivedCopySurvivesCrashes(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for step, more := 1, true; more; step++ {
 		more = false
 		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
