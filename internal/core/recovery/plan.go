@@ -80,9 +80,10 @@ func Skip(last, floor kv.Revision) kv.Revision {
 
 // KeepsRevision reports whether a replica skips no revisions. A standby's are its source's, so it
 // goes on as after a restart. The default tenant's shard may have missed a promotion that the
-// system shard has recorded; system is nil if no replica of that is at hand.
+// system shard has recorded; system is nil if no replica of that is at hand. Package follow deals
+// with a promotion that was under way, and knows the recovery by Count.
 func KeepsRevision(r, system *replica.Replayed) bool {
-	return r.Follows && (r.Shard.IsTenant() || system == nil || system.Follows)
+	return r.Follows && (r.Shard.IsTenant() || system != nil && system.Follows)
 }
 
 // Count returns how many recoveries a cluster has had, by the versions that its map has skipped.

@@ -182,7 +182,31 @@ func findOrphans(
 		return len(r.Replicas) != 1 || r.Replicas[0].ID != r.ID || r.Unborn ||
 			slices.ContainsFunc(o.Orphans, isOrphan)
 	})
-	return o, o.checkLogs(replayed)
+	return o, cmp.Or(o.checkLogs(replayed), o.checkFollowing(replayed))
+}
+
+// checkFollowing refuses to go on with a shard that follows, unless the system shard does so too.
+// Other nodes may have a promotion that the replica has missed, after which it would repeat
+// revisions. If they have none, skipping revisions would part it from its source.
+func (o *orphanage) checkFollowing(r *recovery.Report) error {
+	chosen := map[kv.ShardID]bool{}
+	for _, s := range o.Orphans {
+		if s.Chosen {
+			chosen[s.ID] = true
+		}
+	}
+	if len(chosen) == 0 || chosen[kv.SystemShard] {
+		return nil
+	}
+	for _, rep := range r.Replicas {
+		isSame := func(u replica.Replayed) bool { return u.Shard == rep.Shard }
+		if rep.Follows && (chosen[rep.Shard] || slices.ContainsFunc(o.unshared, isSame)) {
+			return kv.Invalid("nothing was changed: shard %d follows another cluster, and may "+
+				"have missed a promotion; recover it together with shard 0, or use a plan, as "+
+				"miruvor recover --help describes", uint32(rep.Shard))
+		}
+	}
+	return nil
 }
 
 // checkLogs refuses a node whose logs hold a change that only a plan can finish or undo. That goes
