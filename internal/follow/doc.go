@@ -37,6 +37,8 @@
 //     request. One that an operator has disarmed is reported.
 //  8. A follower gives up its keys for another history only after a command.
 //  9. After a restore or a recovery, a tenant serves no client until its revisions are raised.
+//  10. A promotion from before a recovery ends only with a new raise of the revisions, and is
+//     called off only by a command.
 //
 // Source: decisions 46, 56, 57, 68 and 69 (docs/decisions).
 package follow

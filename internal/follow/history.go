@@ -48,6 +48,10 @@ func (s *Store) setHistory(next *record, h kv.History) {
 	next.History, next.Recoveries = h, recovery.Count(s.shardMap())
 }
 
+// recoveries returns how many the cluster has had. They include each in which a shard has kept the
+// revision of a standby. It does not block.
+func (s *Store) recoveries() uint64 { return recovery.Count(cmp.Or(s.cfg.Cluster, s).shardMap()) }
+
 // errDiverged means that the source has another history than this cluster.
 var errDiverged = errors.New("the source was restored or replaced")
 

@@ -200,10 +200,24 @@ func (s *Store) checkRequest(r *record, req Request) error {
 			s.either("started", "created"))
 	case req.Cancel && !r.forwards():
 		return kv.Invalid("the %s is promoted already, and may have taken writes", s.noun())
+	case s.mayHaveEnded(r) && !req.Cancel && !req.Force:
+		return s.endedError()
 	case r.Full && r.state() == kv.Following && !req.Cancel && !req.Force && !req.StartOver:
 		return errOverQuota
 	}
 	return nil
+}
+
+// mayHaveEnded reports whether a recovery has interrupted a promotion that is not forced. To finish
+// it or to call it off could repeat revisions, here or at the source (invariant 10).
+func (s *Store) mayHaveEnded(r *record) bool {
+	return r.state() == kv.Promoting && !r.Forced && r.PromotingAfter < s.recoveries()
+}
+
+func (s *Store) endedError() error {
+	return kv.Invalid("the %s was recovered during a promotion, which may have ended on the lost "+
+		"nodes; stop the source and run %s --force, or run %s if it took no writes as a primary",
+		s.noun(), s.promoteCommand(), s.cancelCommand())
 }
 
 // cancel writes a record even if it sees no promotion. That supersedes one that a command has
@@ -278,6 +292,7 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 		default:
 			fence = cmp.Or(r.Fence, fence)
 			next.Fence, next.Deadline = fence, s.cfg.Runtime.Now().Add(promotionMax)
+			next.PromotingAfter = s.recoveries()
 		}
 		if next.Fence != r.Fence || next.Forced != r.Forced {
 			_, _ = s.write(ctx, next) // the next read shows the outcome
@@ -390,11 +405,12 @@ func (d *driver) force(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	if r.Last == 0 {
+	if r.Last == 0 || r.PromotingAfter < d.recoveries() {
 		if d.tenant != nil { // until nodes without a replica pass no more writes on: see refresh
 			d.cfg.Runtime.Sleep(ctx, pollPause)
 		}
-		next.Last, next.RaisedTo = position, d.skipFrom(position)
+		next.Last, next.PromotingAfter = cmp.Or(r.Last, position), d.recoveries()
+		next.RaisedTo = d.skipFrom(max(position, r.raisedTo()))
 		_, err = d.write(ctx, next)
 		return err
 	}

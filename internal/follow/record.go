@@ -65,6 +65,9 @@ type record struct {
 	LiftedUnknown bool `json:"lifted_unknown,omitempty"`
 	// Deadline ends the promotion, by the clock of the node that has recorded it.
 	Deadline time.Time `json:"deadline,omitzero"`
+	// PromotingAfter is Store.recoveries as of when Fence, Drained or RaisedTo was set for a
+	// promotion. After a later recovery, the lost nodes may have ended that one and taken writes.
+	PromotingAfter uint64 `json:"promoting_after,omitempty"`
 	// Lifting is set from a call-off until the source is seen without the fences of Lifted.
 	Lifting bool `json:"lifting,omitempty"`
 	// Forced is set from the start of a forced promotion until the source is fenced.

@@ -124,6 +124,8 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 		err = d.finishStaged(ctx, r)
 	case r.Forced:
 		err = d.force(ctx, r)
+	case d.mayHaveEnded(r):
+		err = d.endedError()
 	case d.isOverdue(r):
 		why := fmt.Sprintf("it did not finish within %v", promotionMax)
 		if problem := d.status(r).Problem; problem != "" {

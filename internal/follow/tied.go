@@ -23,11 +23,12 @@ func (r *record) isWhole() bool { return r.Mode != wire.ModeCopying || r.Staged 
 //
 //	the cluster   the tenant
 //	follows       follows the source's tenant with its ID
-//	is promoted   is promoted: as it is if the promotion has drained it, and else by force.
-//	              Without a whole copy it is untied, and stays in the mode of copying
+//	is promoted   is promoted: as it is if the promotion has drained it since the last of the
+//	              recoveries, and else by force. Without a whole copy it is untied, and stays in
+//	              the mode of copying
 //	is fenced     has the same fence, unless it has a source or a fence of its own
 //	is a primary  takes writes, and is untied
-func (r *record) alignedTo(cluster *record, entry *placement.Tenant) *record {
+func (r *record) alignedTo(cluster *record, entry *placement.Tenant, recoveries uint64) *record {
 	next := &record{Epoch: r.Epoch, Generation: r.Generation}
 	switch follows := r.Tied && r.Mode.Replays(); {
 	case r.Tied && r.Forced && r.Mode == wire.ModePrimary: // the cluster watches the old source
@@ -41,7 +42,7 @@ func (r *record) alignedTo(cluster *record, entry *placement.Tenant) *record {
 			next.Mode = wire.ModeCopying
 		}
 	case follows:
-		return r.promotedWith(cluster)
+		return r.promotedWith(cluster, recoveries)
 	case cluster.Mode != wire.ModePrimary:
 		return r.fencedWith(cluster)
 	case !r.Tied:
@@ -50,14 +51,15 @@ func (r *record) alignedTo(cluster *record, entry *placement.Tenant) *record {
 	return next
 }
 
-func (r *record) promotedWith(cluster *record) *record {
+func (r *record) promotedWith(cluster *record, recoveries uint64) *record {
 	next := &record{Epoch: r.Epoch, Generation: r.Generation}
 	switch {
 	case r.Forced || r.Staged > 0: // its leader goes on
 		return nil
 	case r.Mode == wire.ModeCopying:
 		next.Mode = wire.ModeCopying
-	case r.Drained == 0 || r.Drained != cluster.Fence || cluster.Loss != nil:
+	case r.Drained == 0 || r.Drained != cluster.Fence || cluster.Loss != nil,
+		r.PromotingAfter < recoveries:
 		*next = *r
 		next.Forced, next.Session, next.Generation = true, 0, r.Epoch+1
 	}
@@ -91,7 +93,7 @@ func (s *Store) align(ctx context.Context) (*record, error) {
 		if unread != nil || entry == nil {
 			return nil, cmp.Or(unread, kv.ErrTenantNotFound)
 		}
-		next := r.alignedTo(cluster, entry)
+		next := r.alignedTo(cluster, entry, s.recoveries())
 		if next == nil {
 			break
 		}
@@ -114,7 +116,7 @@ func (s *Store) isBehindCluster(r *record) bool {
 		return false
 	}
 	cluster, entry := s.cfg.Cluster.known.Load(), s.entry()
-	return cluster != nil && entry != nil && r.alignedTo(cluster, entry) != nil
+	return cluster != nil && entry != nil && r.alignedTo(cluster, entry, s.recoveries()) != nil
 }
 
 // awaitsCluster reports whether a tenant's cluster may have to follow, or has stepped down before
@@ -212,7 +214,7 @@ func (s *Store) drain(ctx context.Context, f fenceID) error {
 		return err
 	}
 	next := *rest.link.record
-	next.Drained = f
+	next.Drained, next.PromotingAfter = f, s.recoveries()
 	_, err = s.write(ctx, next)
 	return err
 }
