@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -116,12 +117,39 @@ func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, bega
 		case err == nil:
 			a.shards.Offer(replaced)
 			return nil
+		case errors.Is(err, kv.ErrUncertain):
+			return a.settleProposal(ctx, next, began, err)
 		case !errors.Is(err, kv.ErrNotReady), a.threads.get() == nil:
 			return err
 		case time.Since(began) >= 2*greetPause, !sleep(ctx, pollPause):
 			return err
 		}
 	}
+}
+
+// settleProposal is proposeMap after a proposal whose outcome is unknown, such as for an election.
+// Only one map gets each version, so it is safe to propose next again. It returns the error unknown
+// if there is no leader in time, or if a later map hides the outcome.
+func (a *clusterAdmin) settleProposal(
+	ctx context.Context, next *placement.Map, began time.Time, unknown error,
+) error {
+	ctx, cancel := context.WithDeadline(ctx, began.Add(a.cfg.RequestTimeout))
+	defer cancel()
+	current, err := a.node.replaceMap(ctx, next)
+	if errors.Is(err, kv.ErrConflict) {
+		err = a.node.RefreshMap(ctx)
+		current = a.shards.Map()
+	}
+	if err != nil || current.Version() != next.Version() {
+		return unknown
+	}
+	a.shards.Offer(current)
+	proposed := *next
+	proposed.System.Level = current.System.Level // the leader sets it
+	if !bytes.Equal(proposed.Encode(), current.Encode()) {
+		return kv.ErrConflict
+	}
+	return nil
 }
 
 // outage describes the nodes that this one does not reach.

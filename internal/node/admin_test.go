@@ -21,6 +21,8 @@ type laggingNode struct {
 	leaders *placement.Map
 	// refreshErr makes RefreshMap fail.
 	refreshErr error
+	// election, if not nil, replaces the next proposal, whose outcome is then unknown.
+	election func(next *placement.Map)
 }
 
 func (n *laggingNode) Statuses(context.Context) ([]kv.StatusAnswer, error) {
@@ -39,6 +41,11 @@ func (n *laggingNode) RefreshMap(context.Context) error {
 }
 
 func (n *laggingNode) replaceMap(_ context.Context, next *placement.Map) (*placement.Map, error) {
+	if election := n.election; election != nil {
+		n.election = nil
+		election(next)
+		return nil, kv.ErrUncertain
+	}
 	if next.Version() != n.leaders.Version()+1 {
 		return nil, kv.ErrConflict
 	}
@@ -87,6 +94,35 @@ func TestChangeOfOldMap(t *testing.T) {
 			_, err = a.DrainNode(t.Context(), c.node, c.drained)
 			if !errors.Is(err, kv.ErrTimeout) || errors.Is(err, kv.ErrNodeNotFound) {
 				t.Errorf("if the refresh fails: %v", err)
+			}
+		})
+	}
+}
+
+// A change that meets an election is made once, and its caller learns the outcome.
+func TestChangeAmidAnElection(t *testing.T) {
+	renamed := func(m *placement.Map) *placement.Map {
+		next, _ := m.Rename(1, "d", "a:1")
+		return &next
+	}
+	for name, c := range map[string]struct {
+		leaders func(old, next *placement.Map) *placement.Map
+		want    error
+	}{
+		"lost":      {leaders: func(old, _ *placement.Map) *placement.Map { return old }},
+		"committed": {leaders: func(_, next *placement.Map) *placement.Map { return next }},
+		"beaten":    {leaders: func(old, _ *placement.Map) *placement.Map { return renamed(old) }},
+		"hidden": {
+			func(_, next *placement.Map) *placement.Map { return renamed(next) }, kv.ErrUncertain,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, n := newLaggingAdmin(t)
+			n.shards.Offer(n.leaders)
+			n.election = func(next *placement.Map) { n.leaders = c.leaders(n.leaders, next) }
+			_, err := a.AddLearner(t.Context(), "e", "e:1")
+			if !errors.Is(err, c.want) || len(n.leaders.Nodes) != 4 {
+				t.Errorf("%v, with the nodes %v", err, n.leaders.Nodes)
 			}
 		})
 	}
