@@ -11,6 +11,8 @@ const (
 	messageSenderWrites   = 7<<2 | kindUint
 	messageReceiverLog    = 8<<2 | kindUint
 	messageReceiverWrites = 9<<2 | kindUint
+	messageSenderEarly    = 10<<2 | kindUint
+	messageReceiverEarly  = 11<<2 | kindUint
 )
 
 // AppendMessage appends the encoding of m to buf. Exactly one pointer of m is set, and a
@@ -32,6 +34,8 @@ func AppendMessage(buf []byte, m *Message) []byte {
 	buf = appendUint(buf, messageSenderWrites, m.Counts.Sender.Writes)
 	buf = appendUint(buf, messageReceiverLog, m.Counts.Receiver.Log)
 	buf = appendUint(buf, messageReceiverWrites, m.Counts.Receiver.Writes)
+	buf = appendUint(buf, messageSenderEarly, m.Counts.Sender.Early)
+	buf = appendUint(buf, messageReceiverEarly, m.Counts.Receiver.Early)
 	return appendEnd(buf)
 }
 
@@ -65,6 +69,10 @@ func DecodeMessage(data []byte) (m Message, rest []byte, err error) {
 			m.Counts.Receiver.Log = r.uint()
 		case messageReceiverWrites:
 			m.Counts.Receiver.Writes = r.uint()
+		case messageSenderEarly:
+			m.Counts.Sender.Early = r.uint()
+		case messageReceiverEarly:
+			m.Counts.Receiver.Early = r.uint()
 		default:
 			r.skip(tag)
 		}

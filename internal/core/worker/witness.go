@@ -53,12 +53,12 @@ type Witness struct {
 	own, synced wire.LogCount
 	unsaved     bool
 	// claimed is the highest count of this node that another one has sent.
-	claimed uint64
+	claimed wire.LogCount
 	peers   map[kv.NodeID]*witnessed
 	// changed lists the peers whose counts the log lacks.
 	changed []kv.NodeID
 	// behind is the number of workers whose replicas have not all caught up since the start. The
-	// count stands still meanwhile, so that an old copy can't outgrow what others know of it.
+	// writes meanwhile count as early, so that an old copy can't outgrow what others know of it.
 	behind int
 }
 
@@ -76,7 +76,7 @@ func NewWitness(log *raftlog.Log, self kv.NodeID, workers int, random uint32) *W
 		self: self, own: wire.LogCount{Log: uint64(random) + 1}, unsaved: true, behind: workers,
 	}
 	for _, note := range log.Notes() {
-		count := wire.LogCount{Log: note.Log, Writes: note.Writes}
+		count := wire.LogCount{Log: note.Log, Writes: note.Writes, Early: note.Early}
 		if note.Node == self {
 			w.own, w.synced, w.unsaved = count, count, false
 		} else {
@@ -102,19 +102,25 @@ func (w *Witness) peer(node kv.NodeID) *witnessed {
 func (w *Witness) Unsaved(notes []raftlog.Note, hasRecords bool) []raftlog.Note {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if hasRecords && w.counts.Load() && w.behind == 0 && !w.old.Load() {
-		w.own.Writes++
+	if hasRecords && w.counts.Load() && !w.old.Load() {
+		w.own.Early++
+		if w.behind == 0 {
+			w.own.Writes, w.own.Early = w.own.Writes+1, 0
+		}
 		w.unsaved = true
 	}
 	if w.unsaved {
-		notes = append(notes, raftlog.Note{Node: w.self, Log: w.own.Log, Writes: w.own.Writes})
+		notes = append(notes, noteOf(w.self, w.own))
 	}
 	for _, node := range w.changed {
-		count := w.peers[node].count
-		notes = append(notes, raftlog.Note{Node: node, Log: count.Log, Writes: count.Writes})
+		notes = append(notes, noteOf(node, w.peers[node].count))
 	}
 	w.unsaved, w.changed = false, w.changed[:0]
 	return notes
+}
+
+func noteOf(node kv.NodeID, c wire.LogCount) raftlog.Note {
+	return raftlog.Note{Node: node, Log: c.Log, Writes: c.Writes, Early: c.Early}
 }
 
 // Synced implements raftlog.Noter.
@@ -130,16 +136,16 @@ func (w *Witness) Synced() {
 func (w *Witness) hear(from kv.NodeID, c *wire.LogCounts) (found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if p := w.peer(from); c.Sender.Log != p.count.Log || c.Sender.Writes > p.count.Writes {
+	if p := w.peer(from); c.Sender.Log != p.count.Log || c.Sender.Exceeds(p.count) {
 		p.count = c.Sender
 		if !slices.Contains(w.changed, from) {
 			w.changed = append(w.changed, from)
 		}
 	}
-	if c.Receiver.Log == w.own.Log {
-		w.claimed = max(w.claimed, c.Receiver.Writes)
+	if c.Receiver.Log == w.own.Log && c.Receiver.Exceeds(w.claimed) {
+		w.claimed = c.Receiver
 	}
-	return w.claimed > w.own.Writes && !w.old.Swap(true)
+	return w.claimed.Exceeds(w.own) && !w.old.Swap(true)
 }
 
 // stamp adds the counts to the messages for other nodes.
@@ -174,7 +180,7 @@ func (w *Witness) mend() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.behind == 0 && w.old.Swap(false) {
-		w.own.Writes, w.unsaved = w.claimed+writesSkipped, true
+		w.own.Writes, w.unsaved = w.claimed.Writes+writesSkipped, true
 	}
 	return !w.old.Load()
 }
@@ -184,7 +190,7 @@ func (w *Witness) mend() bool {
 func (w *Witness) withdraw() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.own.Writes, w.unsaved = 0, true
+	w.own, w.unsaved = wire.LogCount{Log: w.own.Log}, true
 	w.behind++ // no other worker mends it any more
 }
 

@@ -11,8 +11,9 @@ const firstNote kv.ShardID = 0xF000_0000
 type Note struct {
 	Node kv.NodeID
 	// Log distinguishes the logs that the node has had. It is not 0.
-	Log    uint64
-	Writes uint64
+	Log uint64
+	// Writes and Early are the two parts of the count: see wire.LogCount.
+	Writes, Early uint64
 }
 
 // Noter adds notes to the writes of a log. The log never makes two calls at once.
@@ -35,7 +36,10 @@ func (l *Log) Notes() (notes []Note) {
 	for _, g := range l.groupList() {
 		if g.shard >= firstNote && !g.empty() {
 			h := g.HardState()
-			notes = append(notes, Note{kv.NodeID(h.GetVote()), h.GetTerm(), h.GetCommit()})
+			notes = append(notes, Note{
+				Node: kv.NodeID(g.shard - firstNote),
+				Log:  h.GetTerm(), Writes: h.GetCommit(), Early: h.GetVote(),
+			})
 		}
 	}
 	return notes
@@ -57,7 +61,7 @@ func (n Note) group() kv.ShardID { return firstNote | kv.ShardID(n.Node) }
 func (l *Log) addNotes(hasRecords bool) {
 	l.notes = l.noter.Unsaved(l.notes[:0], hasRecords)
 	for _, n := range l.notes {
-		hard := hardState{term: n.Log, vote: uint64(n.Node), commit: n.Writes}
+		hard := hardState{term: n.Log, vote: n.Early, commit: n.Writes}
 		l.batch.addHard(l.Group(n.group()), hard)
 	}
 }

@@ -29,7 +29,7 @@ func TestNotesOutlastTheirSegment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []Note{{Node: 1, Log: 7, Writes: 3}, {Node: 2, Log: 9}}
+	want := []Note{{Node: 1, Log: 7, Writes: 3, Early: 5}, {Node: 2, Log: 9}}
 	l.SetNoter(new(onceNoter(want)))
 	for term := range uint64(500) { // each write takes a block
 		hard := &raftpb.HardState{Term: new(term + 1)}

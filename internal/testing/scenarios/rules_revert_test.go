@@ -108,3 +108,42 @@ func TestLateMergeShowsNoOldCopy(t *testing.T) {
 		st.agree()
 	})
 }
+
+// All nodes have restarted while one shard has no majority, so none has caught up. Snapshots from
+// that time are still known to be of different moments.
+func TestRevertWithinAnOutageStops(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m", "zz"}, health: true}, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(3) != nil }
+		for _, h := range st.nodes {
+			h.Kill()
+			h.Start()
+		}
+		var reverts []func()
+		for _, h := range st.others(st.node(1)) {
+			old := h.copyDirectory()
+			reverts = append(reverts, func() { h.SetDirectory(old) })
+			h.Start()
+			st.Wait(5 * time.Second)
+			for range 20 {
+				st.node(1).write(puts("a", "new", "z", "new"))
+			}
+		}
+		st.Wait(2 * time.Second)
+		for _, h := range st.nodes {
+			h.Kill()
+		}
+		st.Messages = nil
+		st.Heal()
+		for _, revert := range reverts {
+			revert()
+		}
+		for _, h := range st.nodes {
+			h.Start()
+		}
+		st.Wait(30 * time.Second)
+		for _, h := range st.others(st.node(1)) {
+			st.expectFailed(h, "lacks writes that it has acknowledged")
+		}
+	})
+}
