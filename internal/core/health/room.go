@@ -37,9 +37,11 @@ func RoomOf(freeBytes, reserveBytes int64, before Room) Room {
 }
 
 func findFullDisks(c *Cluster) (found Findings) {
-	anyHasRoom := false
+	withRoom := 0
 	for r := range c.reporting {
-		anyHasRoom = anyHasRoom || r.Facts.Room == RoomAmple
+		if r.Facts.Room == RoomAmple {
+			withRoom++
+		}
 	}
 	for r := range c.reporting {
 		if r.Facts.Room == RoomAmple {
@@ -47,13 +49,17 @@ func findFullDisks(c *Cluster) (found Findings) {
 		}
 		effect := " is full, so it stores no more puts"
 		remedy := "Free space or enlarge the disk, or delete keys and compact."
-		if r.Facts.Room == RoomNone {
+		switch {
+		case r.Facts.Room == RoomSpent && 2*withRoom > len(c.Reports): // they go on without it
+			effect = " is full, so it stores no more puts or deletes"
+			remedy = "Free space or enlarge the disk."
+		case r.Facts.Room == RoomNone:
 			effect = " is full to the last byte, so any request that needs this node can time " +
 				"out, even a read or a delete"
 			remedy = "Free space or inodes, or enlarge the disk."
 		}
 		found = append(found, kv.Finding{
-			Kind: DiskFull, Node: r.Node, Severity: kv.SeverityFailed, Widespread: !anyHasRoom,
+			Kind: DiskFull, Node: r.Node, Severity: kv.SeverityFailed, Widespread: withRoom == 0,
 			Cause:  "the disk of " + r.Name + effect,
 			Remedy: remedy + " The node then catches up by itself.",
 		})

@@ -36,7 +36,7 @@ func (v *Verdict) findNodes() {
 				"%s can't be asked from here, but other nodes are connected to it%s",
 				n.Name, reason)
 			v.advise("It may only be busy, so ask again. If it hangs, look at its log and " +
-				"restart it. If its version is older, upgrade it.")
+				"restart it.")
 		case StateDown:
 			v.findDown(&n, reason)
 		case StateNotStarted:

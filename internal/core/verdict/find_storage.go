@@ -10,8 +10,6 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-const adviceSpace = "Delete keys and compact, enlarge the disk, or raise the quota."
-
 // findAlarms reports the alarms. One for space means that the cluster does not serve.
 func (v *Verdict) findAlarms() {
 	for _, a := range v.Alarms {
@@ -78,11 +76,11 @@ func (v *Verdict) findDisks() {
 			v.report(DiskNearlyFull, n.ID,
 				"the disk of %s is nearly full: %s free, and it stores no puts below %s",
 				n.Name, notation.Size(s.FreeBytes), notation.Size(s.ReserveBytes))
-			v.advise(adviceSpace)
+			v.advise("Delete keys and compact, or enlarge the disk.")
 		case s.QuotaBytes > 0 && s.InUseBytes > s.QuotaBytes/10*9:
 			v.report(QuotaNear, n.ID, "%s has stored %s, and refuses puts above its quota of %s",
 				n.Name, notation.Size(s.InUseBytes), notation.Size(s.QuotaBytes))
-			v.advise(adviceSpace)
+			v.advise("Delete keys and compact, or raise the quota.")
 		}
 	}
 }
