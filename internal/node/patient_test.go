@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -32,19 +34,27 @@ type patient struct {
 	backup   original
 	// stranger is a node of another cluster that runs in place of the third.
 	stranger *Node
+	// confined is a third node that answers clients, but not its peers.
+	confined *Node
 }
 
 // sickDisk is a disk of 10 GiB that fails on demand.
 type sickDisk struct {
 	*faultfs.FS
 	freeBytes atomic.Uint64
+	// takenBytes, if it is set, returns how much of freeBytes the node's files take.
+	takenBytes atomic.Pointer[func() uint64]
 }
 
 const ampleBytes = 5 << 30
 
 // GetDiskUsage implements vfs.FS.
 func (d *sickDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: d.freeBytes.Load(), TotalBytes: 10 << 30}, nil
+	free := d.freeBytes.Load()
+	if taken := d.takenBytes.Load(); taken != nil {
+		free -= min(free, (*taken)())
+	}
+	return vfs.DiskUsage{AvailBytes: free, TotalBytes: 10 << 30}, nil
 }
 
 func newPatient(t *testing.T) *patient {
@@ -77,7 +87,7 @@ func (p *patient) equip(i int) {
 }
 
 // awaitStatus is awaitVerdict for the command status, which asks at the nodes' addresses for
-// clients, and so also learns of the stranger.
+// clients, and so also learns of the stranger and the confined node.
 func (p *patient) awaitStatus(what string, passes func(*verdict.Verdict) bool) {
 	p.t.Helper()
 	p.await(what, func() error {
@@ -88,6 +98,9 @@ func (p *patient) awaitStatus(what string, passes func(*verdict.Verdict) bool) {
 		if p.stranger != nil && p.stranger == p.nodes[2] {
 			at := p.configs[2].AdvertiseClient
 			answers = append(answers, kv.StatusAnswer{Endpoint: at, Err: verdict.ErrOtherCluster})
+		}
+		if p.confined != nil {
+			answers[2].Status, answers[2].Err = p.confined.Status(p.t.Context())
 		}
 		v := verdict.Judge(nil, placement.NewReports(answers))
 		if passes(v) {
@@ -121,6 +134,30 @@ func leave(freeBytes uint64, nodes ...int) step {
 		for _, i := range nodes {
 			p.disks[i].freeBytes.Store(freeBytes)
 			p.mends = append(p.mends, func() { p.disks[i].freeBytes.Store(ampleBytes) })
+		}
+	}
+}
+
+// fillWithKeys is leave for disks that the value of a key has filled. Each byte in a file of the
+// engine counts 512 times, so that a small value is enough.
+func fillWithKeys(freeBytes uint64, nodes ...int) step {
+	return func(p *patient) {
+		p.put(0, "a", string(noise(mib)))
+		p.awaitApplied()
+		for _, i := range nodes {
+			p.must(p.nodes[i].engine.Flush())
+			pattern := filepath.Join(p.configs[i].Dir, "engine", "*")
+			taken := func() (sum uint64) {
+				files, _ := filepath.Glob(pattern)
+				for _, file := range files {
+					if info, err := os.Stat(file); err == nil { // or else it was just deleted
+						sum += 512 * uint64(info.Size())
+					}
+				}
+				return sum
+			}
+			p.disks[i].takenBytes.Store(&taken)
+			leave(taken()+freeBytes, i)(p)
 		}
 	}
 }

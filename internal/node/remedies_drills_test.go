@@ -30,6 +30,7 @@ var (
 	disowned = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.EACCES}
 	noIngest = faultfs.Fault{Ops: faultfs.Create, Files: datadir.IngestDir, Errno: syscall.EACCES}
 	noInodes = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.ENOSPC}
+	noFiles  = faultfs.Fault{Ops: faultfs.Create, Errno: syscall.EMFILE}
 	rots     = faultfs.Fault{Ops: faultfs.Read, Files: datadir.DescriptionFile, To: 1, Flip: 1}
 )
 
@@ -109,6 +110,12 @@ var diskDrills = []drill{
 		inject(noInodes, 2), (*patient).mend,
 	},
 	{
+		"too many open files",
+		kinds{health.DiskUnwritable},
+		"raise its limit of open files",
+		inject(noFiles, 2), (*patient).mend,
+	},
+	{
 		"damage rebuilt",
 		kinds{health.FileDamaged},
 		"stop it, and run miruvor rebuild",
@@ -141,8 +148,32 @@ var diskDrills = []drill{
 	{
 		"nearly full",
 		kinds{verdict.DiskNearlyFull},
-		"enlarge the disk",
+		"compact, or enlarge the disk.",
 		leave(400*mib, 2), (*patient).mend,
+	},
+	{
+		"nearly full of keys",
+		kinds{verdict.DiskNearlyFull},
+		"Delete keys and compact",
+		fillWithKeys(400*mib, 2), (*patient).deleteAndCompact,
+	},
+	{
+		"full of keys",
+		kinds{health.DiskFull},
+		"delete keys and compact",
+		fillWithKeys(200*mib, 2), (*patient).deleteAndCompact,
+	},
+	{
+		"two full of keys",
+		kinds{health.DiskFull, verdict.NoSpace},
+		"delete keys and compact",
+		fillWithKeys(50*mib, 1, 2), (*patient).deleteAndCompact,
+	},
+	{
+		"reserve spent",
+		kinds{health.DiskFull},
+		"or deletes. Free space or enlarge the disk. The node",
+		leave(50*mib, 2), (*patient).mend,
 	},
 	{
 		"full replaced",
@@ -165,7 +196,7 @@ var diskDrills = []drill{
 	{
 		"quota raised in time",
 		kinds{verdict.QuotaNear},
-		"raise the quota",
+		"compact, or raise the quota.",
 		(*patient).nearQuota, (*patient).restartThird,
 	},
 	{
@@ -229,11 +260,54 @@ var diskDrills = []drill{
 		"Run miruvor recover on all nodes",
 		(*patient).revertAll, recoverFrom(0, 1, 2),
 	},
+	{
+		"reverted and restored",
+		kinds{health.NodeFailed},
+		"or restore a backup",
+		steps((*patient).backUp, (*patient).revertAll), (*patient).restoreAll,
+	},
+	{
+		"history of the majority kept",
+		kinds{health.NodeFailed},
+		"Two histories",
+		(*patient).divergeFromThird, (*patient).rebuildStopped,
+	},
+	{
+		"history of one node kept",
+		kinds{health.NodeFailed},
+		"Two histories",
+		(*patient).divergeFromThird,
+		steps(stop(0, 1), (*patient).recoverThirdAlone, (*patient).joinThird),
+	},
+	{
+		"neither history kept",
+		kinds{health.NodeFailed},
+		"Two histories",
+		steps((*patient).backUp, (*patient).divergeFromThird), (*patient).restoreAll,
+	},
 }
 
 // downDrills are about nodes that do not run, and shards without a majority.
 var downDrills = []drill{
 	{"down started", kinds{health.NodeDown}, "Start it. If it runs", stop(2), start(2)},
+	{
+		"stuck and ended",
+		kinds{health.WorkerStuck},
+		"end the node with SIGQUIT, start it again",
+		(*patient).blockThird, steps((*patient).abortThird, start(2)),
+	},
+	{
+		"busy",
+		kinds{verdict.NodeUnreachable},
+		"ask again",
+		(*patient).muteThird, (*patient).mend,
+	},
+	{
+		"dials nobody",
+		kinds{health.NodeCutOff},
+		"Let it reach their peer ports",
+		(*patient).confineThird, (*patient).mend,
+	},
 	{
 		"disk lost",
 		kinds{health.NodeDown},
@@ -346,6 +420,14 @@ var downDrills = []drill{
 		steps(declareLost(1, "n4", "n5"), declareLost(2, "n4", "n5"), startEmpty(3, 4)),
 	},
 	{
+		"recovered in part and restored",
+		kinds{verdict.ShardDown},
+		"is left, restore a backup",
+		steps((*patient).backUp, refound(5, 5, DurabilityOS), stop(3, 4),
+			declareLost(0, "n4", "n5")),
+		(*patient).restoreAll,
+	},
+	{
 		"two emptied and put back",
 		kinds{verdict.ShardDown},
 		"miruvor rebuild --undo",
@@ -356,6 +438,12 @@ var downDrills = []drill{
 		kinds{verdict.ShardDown},
 		"without their data",
 		setAside(1, 2), steps(stop(1, 2), recoverFrom(0), joinEmpty(1, 2)),
+	},
+	{
+		"two emptied and restored",
+		kinds{verdict.ShardDown},
+		"--undo), restore a backup",
+		steps((*patient).backUp, setAside(1, 2)), (*patient).restoreAll,
 	},
 	{
 		"two emptied in memory",

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,7 +17,9 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
 
 // step is a fault that befalls a patient, or something that its operator does.
@@ -170,12 +175,16 @@ func (p *patient) backUp() {
 
 // restoreAll is `miruvor restore` on all nodes, to sound and empty disks.
 func (p *patient) restoreAll() {
-	p.empty(0, 1, 2)
+	for i := range p.nodes {
+		p.empty(i)
+	}
 	p.mend()
 	for i := range p.nodes {
 		p.restore(i, p.backup, repair.Backup{})
 	}
-	start(0, 1, 2)(p)
+	for i := range p.nodes {
+		p.start(i)
+	}
 }
 
 func (p *patient) deleteAndCompact() {
@@ -245,6 +254,50 @@ func (p *patient) revertAll() {
 	start(0, 1, 2)(p)
 	p.awaitFailure(1, replica.ErrOldCopy, "miruvor recover")
 	p.awaitFailure(2, replica.ErrOldCopy, "miruvor recover")
+}
+
+// divergeFromThird lets two nodes go on from snapshots, and then starts the third.
+func (p *patient) divergeFromThird() {
+	revertFirst, revertSecond := p.snapshot(0), p.snapshot(1)
+	stop(0, 1, 2)(p)
+	revertFirst()
+	revertSecond()
+	steps(start(0, 1), awaitPut)(p)
+	virtual.Wait(5 * time.Second) // in an election, the third could get the majority
+	p.start(2)
+	p.awaitFailure(2, replica.ErrDiverged, datadir.TwoHistoriesPage)
+}
+
+// abortThird is SIGQUIT: the third node sends nothing more, and its files stay as they are.
+func (p *patient) abortThird() {
+	p.must(p.nodes[2].transport.Close())
+	virtual.Wait(time.Second)
+	left := p.t.TempDir()
+	p.must(os.CopyFS(left, os.DirFS(p.configs[2].Dir)))
+	p.mend()
+	p.kill(2)
+	p.configs[2].Dir = left
+}
+
+// confineThird starts the third node behind a firewall that lets connections in, but none out.
+func (p *patient) confineThird() {
+	var isOpen atomic.Bool
+	p.mends = append(p.mends, func() { isOpen.Store(true) })
+	p.stop(2)
+	dial := p.configs[2].hooks.dial
+	if dial == nil { // in a build whose tests run in real time
+		dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	p.configs[2].hooks.dial = func(ctx context.Context, address string) (net.Conn, error) {
+		if !isOpen.Load() {
+			return nil, syscall.EHOSTUNREACH
+		}
+		return dial(ctx, address)
+	}
+	p.start(2)
+	p.confined = p.nodes[2]
 }
 
 func (p *patient) failThirdForDamage() {
