@@ -35,7 +35,7 @@ const (
 var remedies = map[Obstacle]string{
 	NoRoom: "No other node has room for a part of its load. Add nodes, or use faster ones.",
 	Everywhere: "Each member has all keys, so more of them would not help. Use faster ones, or " +
-		"set replicas and add members.",
+		"set replicas on all members, and only then add more.",
 	NoMiddle: "No split would divide its load: that is on one key, moves through the keys, or is " +
 		"in transactions over many. See miruvor top, or use faster nodes.",
 	IsTenant: "A tenant is never split. Limit its rates, divide it into several, or use faster " +

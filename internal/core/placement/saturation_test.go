@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,7 +111,9 @@ func (w *saturable) run(d time.Duration) int {
 		if !due {
 			continue
 		}
-		w.checkPace(step.Moves)
+		if w.planner.SplitLoad == BySaturation { // no other planner paces its moves
+			w.checkPace(step.Moves)
+		}
 		if w.m, w.changes = step.Map, w.changes+1; step.Grown != nil {
 			w.m = w.m.FinishSplit(step.Grown.Shard, 1)
 		} else if step.Shrunk != nil {
@@ -140,11 +143,14 @@ func (w *saturable) mustHave(shards int, obstacle health.Obstacle) {
 	}
 }
 
-// finds reports whether the nodes make a finding of a kind from what the planner has told them.
-func (w *saturable) finds(kind kv.FindingKind) bool {
+// findings returns what the nodes make of what the planner has told them.
+func (w *saturable) findings() health.Findings {
 	reports := []health.Report{{Node: 1, Facts: &health.Facts{Saturated: w.stuck}}}
-	found := health.Find(&health.Cluster{Self: 1, Reports: reports})
-	return slices.ContainsFunc(found, func(f kv.Finding) bool { return f.Kind == kind })
+	return health.Find(&health.Cluster{Self: 1, Reports: reports})
+}
+
+func (w *saturable) finds(kind kv.FindingKind) bool {
+	return slices.ContainsFunc(w.findings(), func(f kv.Finding) bool { return f.Kind == kind })
 }
 
 // Three nodes keep their shard. With six more it is spread, and stays so under another planner.
@@ -340,6 +346,86 @@ func TestBurstSplitsNothing(t *testing.T) {
 	}
 	if w.changes > 0 {
 		t.Errorf("%d changes", w.changes)
+	}
+}
+
+// hostTenants moves all demand to tenants, in equal parts.
+func (w *saturable) hostTenants(count int, demand float64) {
+	w.demand, w.tenants = 0, map[kv.ShardID]float64{}
+	for id := kv.FirstTenant; len(w.tenants) < count; id++ {
+		if w.tenants[id] = demand / float64(count); w.m.Shard(id) == nil {
+			entry := Shard{ID: id, Epoch: 1, Nodes: []kv.NodeID{1, 2, 3}, Tenant: &Tenant{}}
+			w.m.Tenants, w.m.System.LastTenant = append(w.m.Tenants, entry), id
+		}
+	}
+}
+
+func TestRemediesEndSaturation(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	type step = func(*saturable)
+	tenant := func(w *saturable) { w.hostTenants(1, 0); w.run(time.Minute); w.hostTenants(1, 150) }
+	hotKey := func(w *saturable) { w.hotKey = true }
+	// To this world, nodes that are twice as fast are the same as half the rates.
+	halveUse := func(w *saturable) { w.demand, w.tenants[kv.FirstTenant] = w.demand/2, 75 }
+	everywhere := func(w *saturable) {
+		w.m.System.Replicas = Everywhere
+		w.change = func(answers []kv.StatusAnswer) {
+			for i := range answers {
+				answers[i].Status.Everywhere = true
+			}
+		}
+	}
+	for _, c := range []struct {
+		says           string
+		nodes          int
+		strike, remedy step
+	}{
+		{"Add nodes, or use faster ones", 3, func(*saturable) {}, halveUse},
+		{"not help. Use faster ones", 3, everywhere, halveUse},
+		{"set replicas on all members, and only then add", 3, everywhere, func(w *saturable) {
+			w.change = func(answers []kv.StatusAnswer) {
+				for i := range answers {
+					answers[i].Status.Replicas = 3
+				}
+			}
+			w.run(time.Minute) // a member that joined before would keep all its replicas
+			w.join("")
+			w.join("")
+		}},
+		{"miruvor top, or use faster nodes", 5, hotKey, halveUse},
+		{"Limit its rates", 5, tenant, halveUse},
+		{"divide it into several", 5, tenant, func(w *saturable) { w.hostTenants(2, 150) }},
+		{"Split it with miruvor shard split", 5, func(w *saturable) {
+			w.planner.SplitLoad = 0
+		}, func(w *saturable) {
+			planned, err := w.m.PlanSplit(keyAt(kv.Range{}, 4))
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			w.m = planned.FinishSplit(1, 1)
+		}},
+		{"no alarm is raised", 5, func(w *saturable) {
+			w.change = func(answers []kv.StatusAnswer) {
+				answers[0].Status.Alarms = []kv.Alarm{{Node: 1, Kind: kv.AlarmCorrupt}}
+			}
+		}, func(w *saturable) { w.change = nil }},
+	} {
+		t.Run(c.says, func(t *testing.T) {
+			w := newSaturable(t, c.nodes, 150)
+			w.tenants = map[kv.ShardID]float64{}
+			c.strike(w)
+			w.run(20 * time.Minute)
+			found := w.findings()
+			if len(found) != 1 || !strings.Contains(found[0].Remedy, c.says) {
+				t.Fatalf("the findings are %v", found)
+			}
+			c.remedy(w)
+			w.run(20 * time.Minute)
+			isOverloaded := func(n Node) bool { return w.use(n.ID) > 1 }
+			if w.finds(health.ShardSaturated) || slices.ContainsFunc(w.m.Nodes, isOverloaded) {
+				t.Errorf("the shards are %+v, and the findings %v", w.m.Shards, w.findings())
+			}
+		})
 	}
 }
 
