@@ -30,12 +30,12 @@ func AppendMessage(buf []byte, m *Message) []byte {
 	case m.Heartbeats != nil:
 		buf = appendHeartbeats(append(buf, messageHeartbeats), m.Heartbeats)
 	}
-	buf = appendUint(buf, messageSenderLog, m.Counts.Sender.Log)
+	buf = appendUint(buf, messageSenderLog, uint64(m.Counts.Sender.Log))
 	buf = appendUint(buf, messageSenderWrites, m.Counts.Sender.Writes)
-	buf = appendUint(buf, messageReceiverLog, m.Counts.Receiver.Log)
+	buf = appendUint(buf, messageReceiverLog, uint64(m.Counts.Receiver.Log))
 	buf = appendUint(buf, messageReceiverWrites, m.Counts.Receiver.Writes)
-	buf = appendUint(buf, messageSenderEarly, m.Counts.Sender.Early)
-	buf = appendUint(buf, messageReceiverEarly, m.Counts.Receiver.Early)
+	buf = appendUint(buf, messageSenderEarly, uint64(m.Counts.Sender.Early))
+	buf = appendUint(buf, messageReceiverEarly, uint64(m.Counts.Receiver.Early))
 	return appendEnd(buf)
 }
 
@@ -62,17 +62,17 @@ func DecodeMessage(data []byte) (m Message, rest []byte, err error) {
 		case messageHeartbeats:
 			m.Heartbeats = r.heartbeats()
 		case messageSenderLog:
-			m.Counts.Sender.Log = r.uint()
+			m.Counts.Sender.Log = uint32(r.uint())
 		case messageSenderWrites:
 			m.Counts.Sender.Writes = r.uint()
 		case messageReceiverLog:
-			m.Counts.Receiver.Log = r.uint()
+			m.Counts.Receiver.Log = uint32(r.uint())
 		case messageReceiverWrites:
 			m.Counts.Receiver.Writes = r.uint()
 		case messageSenderEarly:
-			m.Counts.Sender.Early = r.uint()
+			m.Counts.Sender.Early = uint32(r.uint())
 		case messageReceiverEarly:
-			m.Counts.Receiver.Early = r.uint()
+			m.Counts.Receiver.Early = uint32(r.uint())
 		default:
 			r.skip(tag)
 		}

@@ -48,10 +48,11 @@ type LogCounts struct {
 // LogCount is the number of durable writes to a node's log.
 type LogCount struct {
 	// Log distinguishes the logs that a node has had. It is 0 if the count is unknown.
-	Log uint64
+	Log uint32
 	// Writes counts the writes that the node has made while all its replicas had caught up since
 	// its start. Early counts the other writes since the last of those.
-	Writes, Early uint64
+	Early  uint32
+	Writes uint64
 }
 
 // Exceeds reports whether c is a later count of the same log than d.

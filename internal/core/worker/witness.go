@@ -73,7 +73,7 @@ type witnessed struct {
 // names the log, unless that has a name already.
 func NewWitness(log *raftlog.Log, self kv.NodeID, workers int, random uint32) *Witness {
 	w := &Witness{
-		self: self, own: wire.LogCount{Log: uint64(random) + 1}, unsaved: true, behind: workers,
+		self: self, own: wire.LogCount{Log: max(random, 1)}, unsaved: true, behind: workers,
 	}
 	for _, note := range log.Notes() {
 		count := wire.LogCount{Log: note.Log, Writes: note.Writes, Early: note.Early}

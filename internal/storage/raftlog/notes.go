@@ -11,9 +11,10 @@ const firstNote kv.ShardID = 0xF000_0000
 type Note struct {
 	Node kv.NodeID
 	// Log distinguishes the logs that the node has had. It is not 0.
-	Log uint64
-	// Writes and Early are the two parts of the count: see wire.LogCount.
-	Writes, Early uint64
+	Log uint32
+	// Early and Writes are the two parts of the count: see wire.LogCount.
+	Early  uint32
+	Writes uint64
 }
 
 // Noter adds notes to the writes of a log. The log never makes two calls at once.
@@ -38,7 +39,7 @@ func (l *Log) Notes() (notes []Note) {
 			h := g.HardState()
 			notes = append(notes, Note{
 				Node: kv.NodeID(g.shard - firstNote),
-				Log:  h.GetTerm(), Writes: h.GetCommit(), Early: h.GetVote(),
+				Log:  uint32(h.GetTerm()), Early: uint32(h.GetVote()), Writes: h.GetCommit(),
 			})
 		}
 	}
@@ -61,7 +62,7 @@ func (n Note) group() kv.ShardID { return firstNote | kv.ShardID(n.Node) }
 func (l *Log) addNotes(hasRecords bool) {
 	l.notes = l.noter.Unsaved(l.notes[:0], hasRecords)
 	for _, n := range l.notes {
-		hard := hardState{term: n.Log, vote: n.Early, commit: n.Writes}
+		hard := hardState{term: uint64(n.Log), vote: uint64(n.Early), commit: n.Writes}
 		l.batch.addHard(l.Group(n.group()), hard)
 	}
 }
