@@ -26,6 +26,7 @@ func inMemory(seed uint64) Config {
 // TestMemory: nodes that keep nothing on disk lose no answered write, as long as a majority
 // of each shard's voters keeps running.
 func TestMemory(t *testing.T) {
+	suite.SkipIfQuick(t)
 	seeds := suite.Size[uint64](5, 40)
 	ends := 0
 	for seed := range seeds {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // serverProcess is a node as a process.
@@ -128,6 +129,7 @@ const (
 )
 
 func TestNobodyHasToReadTheLog(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts nodes")

@@ -42,7 +42,7 @@ import (
 var update = flag.Bool("update", false, "write the golden texts of scripts anew")
 
 func TestMain(m *testing.M) {
-	suite.RunMoreAtOnce()
+	suite.Tune()
 	testscript.Main(m, map[string]func(){
 		"miruvor": func() { os.Exit(Main()) }, "etcd": func() { os.Exit(Main()) },
 	})

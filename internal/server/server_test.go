@@ -16,7 +16,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	suite.RunMoreAtOnce()
+	suite.Tune()
 	m.Run()
 }
 

@@ -94,6 +94,7 @@ func runSeeds(t *testing.T, simulation func(uint64) Result, wanted ...string) {
 }
 
 func TestSeedReplays(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for _, s := range []func(uint64) Result{Run, RunHosting} {
 		if first, second := run(t, s, 1), run(t, s, 1); !slices.Equal(first.Story, second.Story) {
 			t.Errorf("two stories:\n%q\n%q", first.Story, second.Story)

@@ -20,8 +20,14 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
+
+func TestMain(m *testing.M) {
+	suite.Tune()
+	m.Run()
+}
 
 // splits are the split keys for stories, and for long ranges.
 var splits = [][]byte{[]byte("b"), []byte("k10"), []byte("l"), []byte("n")}

@@ -16,7 +16,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	suite.RunMoreAtOnce()
+	suite.Tune()
 	m.Run()
 }
 
@@ -38,6 +38,7 @@ func TestNodeAdmin(t *testing.T) {
 // TestLongAnswers: the client joins the pages of a long response, which ends where the
 // request says.
 func TestLongAnswers(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	fake := kvfake.New()
 	for i := range 5 {
@@ -112,6 +113,7 @@ func serveWith(
 
 // TestKeysBeyondURLs: the client lists and deletes keys that fit into no path and no cursor.
 func TestKeysBeyondURLs(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	store := kvfake.New()
 	client := serveWith(t, store, httpapi.Options{})

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // answer is the status of a node, which leads the system shard or not.
@@ -276,6 +277,7 @@ func TestClockSetBackHidesNoFailure(t *testing.T) {
 
 // TestTheLastBackupIsKept: when no new ones can be made, however long.
 func TestTheLastBackupIsKept(t *testing.T) {
+	suite.SkipIfQuick(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		to := &failing{Archive: &folder{dir, syncFolder}}

@@ -19,7 +19,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	suite.RunMoreAtOnce()
+	suite.Tune()
 	m.Run()
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func learnKeys(r *Derived, n int) {
@@ -66,6 +67,7 @@ func poolFor(keys int) *CachePool {
 }
 
 func TestListsShareThePool(t *testing.T) {
+	suite.SkipIfQuick(t)
 	pool := poolFor(10_000)
 	a, b := inPool(pool), inPool(pool)
 	if listKeys(a.ranges, 0, 9500); listKeys(a.ranges, 0, 9500) > 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // queueOf returns a view of 1,000 keys, of which all but the last 10 are deleted.
@@ -155,6 +156,7 @@ func TestDeletedKeysNeedNoRoomInTheCache(t *testing.T) {
 
 // Runs of keys come and go. Reads that use gaps, counts and the cache agree with plain ones.
 func TestRandomRunsOfDeletedKeys(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range uint64(200) {
 		w := newRuns(t, seed)
 		for range 100 {

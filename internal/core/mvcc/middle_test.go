@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 	"github.com/miruvor/miruvor/internal/storage/engine/pebble"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestMiddle finds the key that halves the bytes, and none where one key has most of them.
@@ -91,6 +92,7 @@ func TestMiddleIsBestOfAllKeys(t *testing.T) {
 
 // TestMiddleOfLongValues: Pebble has them apart from their keys, and estimates by whole tables.
 func TestMiddleOfLongValues(t *testing.T) {
+	suite.SkipIfQuick(t)
 	e, err := pebble.Open("", pebble.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)

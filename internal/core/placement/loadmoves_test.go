@@ -116,6 +116,7 @@ func TestShiftingLoadReturnsNoCopy(t *testing.T) {
 
 // Shards that grow under load are spread by their size then, not when the load ends.
 func TestLoadDelaysNoMoveForSize(t *testing.T) {
+	suite.SkipIfQuick(t)
 	eachLoadedWorld(t, func(w *loadedWorld) {
 		w.shiftLoad()
 		w.run(2 * time.Minute)

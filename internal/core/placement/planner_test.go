@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // world is a cluster that follows the map at once.
@@ -371,6 +372,7 @@ func TestUnequalZonesAreBalanced(t *testing.T) {
 
 // A cluster gets a tenth more nodes. Each of them gets its share, and no copy moves twice.
 func TestManyNodesComeToRest(t *testing.T) {
+	suite.SkipIfQuick(t)
 	w := newWorld(t, 3, 1)
 	w.grow(90, 2000)
 	if copies, leaders := w.shares(); slices.Max(copies)-slices.Min(copies) > 1 ||

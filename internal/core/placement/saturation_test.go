@@ -208,6 +208,7 @@ func TestLowThroughputAfterASplitMergesNothing(t *testing.T) {
 
 // A load that no number of shards can serve makes few of them, and is reported.
 func TestSplitsEndWhenNoNodeHasRoom(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for _, nodes := range suite.Size([]int{4, 9}, []int{4, 5, 6, 7, 8, 9, 10, 13, 17}) {
 		w := newSaturable(t, nodes, 100_000)
 		w.run(time.Hour)

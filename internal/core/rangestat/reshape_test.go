@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // split returns the model of the keys from border on.
@@ -86,6 +87,7 @@ func TestJoin(t *testing.T) {
 }
 
 func TestSplitAndExtend(t *testing.T) {
+	suite.SkipIfQuick(t)
 	kept := 0
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -115,6 +117,7 @@ func TestSplitAndExtend(t *testing.T) {
 
 // A border may be at any place of any group.
 func TestSplitOfManyBlocks(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const keys = 3 * groupBlocksMax
 	key := func(i int) []byte { return fmt.Appendf(nil, "%04d", i) }
 	for border := 1; border < keys; border++ {

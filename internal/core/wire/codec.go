@@ -1,5 +1,7 @@
 package wire
 
+import "math"
+
 const (
 	messageRaft       = 1<<2 | kindStruct
 	messageRequest    = 2<<2 | kindStruct
@@ -62,17 +64,17 @@ func DecodeMessage(data []byte) (m Message, rest []byte, err error) {
 		case messageHeartbeats:
 			m.Heartbeats = r.heartbeats()
 		case messageSenderLog:
-			m.Counts.Sender.Log = uint32(r.uint())
+			m.Counts.Sender.Log = uint32(r.uintMax(math.MaxUint32))
 		case messageSenderWrites:
 			m.Counts.Sender.Writes = r.uint()
 		case messageReceiverLog:
-			m.Counts.Receiver.Log = uint32(r.uint())
+			m.Counts.Receiver.Log = uint32(r.uintMax(math.MaxUint32))
 		case messageReceiverWrites:
 			m.Counts.Receiver.Writes = r.uint()
 		case messageSenderEarly:
-			m.Counts.Sender.Early = uint32(r.uint())
+			m.Counts.Sender.Early = uint32(r.uintMax(math.MaxUint32))
 		case messageReceiverEarly:
-			m.Counts.Receiver.Early = uint32(r.uint())
+			m.Counts.Receiver.Early = uint32(r.uintMax(math.MaxUint32))
 		default:
 			r.skip(tag)
 		}

@@ -9,11 +9,13 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSweepYieldsToClients: a worker with many requests sweeps slowly, but faster than
 // they write.
 func TestSweepYieldsToClients(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const sweepsPerTick, sweepsLoaded = 32, 3 // 64 % and 5 % of a tick
 	const part, tick = 64, 50 * time.Millisecond
 	for name, c := range map[string]struct {
@@ -85,6 +87,7 @@ func TestBusyShardDoesNotStarveSweeps(t *testing.T) {
 // TestPaceOfSplit: the history is copied faster under bulk writes, and slower while the engine
 // is strained.
 func TestPaceOfSplit(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const entries, tick = 24_000, 50 * time.Millisecond
 	for name, c := range map[string]struct {
 		puts, perTick int

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // A lease ends even if one transaction can't delete its keys. Its client has timed out
@@ -109,6 +110,7 @@ func TestLongListsOfKeysTakeTurns(t *testing.T) {
 
 // Once many IDs were listed, further lists of leases wait for the next tick.
 func TestLongListsOfLeasesAreShared(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const leases, lists = 10_000, 8
 	s := newScene(t, 1, alone)
 	defer s.close()

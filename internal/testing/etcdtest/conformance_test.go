@@ -17,7 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	suite.RunMoreAtOnce()
+	suite.Tune()
 	m.Run()
 }
 

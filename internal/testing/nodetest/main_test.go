@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	}
 	keys := os.Getenv(loadVariable)
 	if os.Getenv(processVariable) == "" && keys == "" {
-		suite.RunMoreAtOnce()
+		suite.Tune()
 		os.Exit(m.Run())
 	}
 	go func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -239,6 +240,7 @@ func (st *cluster) compareNow() (missed []kv.NodeID) {
 }
 
 func TestReplicaThatTakesNoPartIsOverdue(t *testing.T) {
+	suite.SkipIfQuick(t)
 	set := comparingEvery(15 * time.Second)
 	set.health = true
 	prove(t, set, func(st *cluster) {

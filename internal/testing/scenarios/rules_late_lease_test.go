@@ -7,12 +7,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
 // The leader of the system shard is paused, with its clock, amid a revocation. Its successor ends
 // the lease, and the ID is granted again. The old leader must not delete the new lease's keys.
 func TestDeposedRevocationSparesNextLease(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, mode := range map[string]replica.ReadMode{
 		"quorum": replica.ReadQuorum, "lease": replica.ReadLease,
 	} {

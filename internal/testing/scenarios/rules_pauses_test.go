@@ -25,6 +25,7 @@ const pauseMax = 100 * time.Millisecond
 // No request fails, and none waits for a timeout, while shards are split, merged and moved at
 // random. Messages take up to a millisecond, flushes up to twenty, and all else no time.
 func TestChangesCauseNoPause(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range cmp.Or(*reshapings, suite.Size[uint64](1, 8)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			prove(t, setting{nodes: 5}, func(st *cluster) {

@@ -29,8 +29,8 @@ func SkipUnlessLong(t testing.TB) {
 	}
 }
 
-// SkipIfQuick leaves a test of a second or more out of the quick suite. Unlike a long test, it
-// still runs with -short, and so under the race detector.
+// SkipIfQuick leaves a test of half a second or more out of the quick suite. Unlike a long test,
+// it still runs with -short, and so under the race detector.
 func SkipIfQuick(t testing.TB) {
 	t.Helper()
 	if !testing.Short() {
@@ -54,16 +54,5 @@ func Require(t testing.TB, program string) {
 			t.Fatal(err)
 		}
 		t.Skip(err)
-	}
-}
-
-// testsAtOnce is above the number of processors of a small machine.
-const testsAtOnce = "6"
-
-// RunMoreAtOnce raises the default of -parallel. TestMain calls it in a package whose tests wait
-// for elections, timeouts and disks more than they compute.
-func RunMoreAtOnce() {
-	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
-		panic(err)
 	}
 }

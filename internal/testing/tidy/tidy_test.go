@@ -2,7 +2,9 @@ package tidy
 
 import (
 	"fmt"
+	"go/build"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -18,6 +20,14 @@ func TestTree(t *testing.T) {
 	}
 	for _, p := range problems {
 		t.Error(p)
+	}
+}
+
+// TestProgramHasTimeZones: the image has none, and Go would take every TZ for UTC there.
+func TestProgramHasTimeZones(t *testing.T) {
+	program, err := build.ImportDir("../../..", 0)
+	if err != nil || !slices.Contains(program.Imports, "time/tzdata") {
+		t.Errorf("the program imports %v; %v", program.Imports, err)
 	}
 }
 

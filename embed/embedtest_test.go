@@ -1,13 +1,14 @@
-package embedtest
+package embed_test
 
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/embed/embedtest"
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 )
 
 func TestClusterHasAllItsServers(t *testing.T) {
-	endpoints := StartCluster(t, 3).Endpoints()
+	endpoints := embedtest.StartCluster(t, 3).Endpoints()
 	client, err := httpclient.New(httpclient.Options{Endpoints: endpoints})
 	if err != nil {
 		t.Fatal(err)
