@@ -155,6 +155,9 @@ func (c *Cluster) addLink(peer string) (string, error) {
 func (c *Cluster) run(m Member, flags ...string) error {
 	cmd := c.System.Command(m, c.founders)
 	cmd.Args = append(cmd.Args, flags...)
+	if err := dropCapabilities(cmd); err != nil {
+		return err
+	}
 	if c.apart.Network != nil {
 		cmd = c.apart.Network.on(len(c.members)+1, cmd)
 	}
