@@ -54,6 +54,11 @@ func BuildEtcd(dir string) (binary string, err error) {
 	return build(dir, "etcd", ".", "./etcdserver")
 }
 
+// BuildOutside makes a program of the module bench/outside in dir/bin.
+func BuildOutside(dir, pkg string) (binary string, err error) {
+	return build(dir, filepath.Base(pkg), "outside", pkg)
+}
+
 // DownloadModules fetches what the builds of Miruvor and etcd need, so that they work offline.
 func DownloadModules() error {
 	for _, module := range []string{".", ".."} {

@@ -139,6 +139,22 @@ func (c *Cluster) bytesWithout(folders ...string) (int64, error) {
 	return sum, nil
 }
 
+// ReadBytes is what all processes have read by system calls, from files and sockets.
+func (c *Cluster) ReadBytes() (sum int64, _ error) {
+	for _, p := range c.processes {
+		counts, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.PID()))
+		var read int64
+		if err == nil {
+			_, err = fmt.Sscanf(string(counts), "rchar: %d", &read)
+		}
+		if err != nil {
+			return 0, fmt.Errorf("cluster: bytes read: %w", err)
+		}
+		sum += read
+	}
+	return sum, nil
+}
+
 // Memory is what a process holds, in bytes. Own leaves out mapped files, such as its program.
 type Memory struct{ Resident, Own int64 }
 

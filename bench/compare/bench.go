@@ -21,6 +21,7 @@ type bench struct {
 	shape     *load.Shape
 	workloads []load.Workload
 	servers   []*server
+	programs  map[*program]string // their binaries
 	report    *report.Report
 }
 
@@ -29,6 +30,7 @@ func newBench(o *options) (*bench, error) {
 	b.shape = &load.Shape{
 		Keys:           load.NewKeys(o.shape.keys),
 		ValueBytes:     o.shape.valueBytes,
+		PodValues:      o.shape.podValues,
 		Clients:        o.shape.clients,
 		RangeKeys:      o.shape.rangeKeys,
 		Watchers:       o.shape.watchers,
@@ -68,6 +70,9 @@ func (b *bench) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+	if err := b.prepareOutside(ctx); err != nil {
+		return err
 	}
 	if err := errors.Join(b.rounds(ctx), b.sizes()); err != nil {
 		return err
@@ -128,6 +133,42 @@ func (b *bench) scaled(w *load.Workload, s *server) *load.Workload {
 	return &scaled
 }
 
+// outcome is what the load of a slice reports.
+type outcome struct {
+	count              float64 // of operations, or of idle seconds
+	perSecond          float64
+	p50us, p99us       float64
+	clientCPU          time.Duration
+	timeouts, failures int
+}
+
+// apply puts a workload on a system, for a slice.
+func (b *bench) apply(ctx context.Context, s *server, w *load.Workload) (outcome, error) {
+	if row, ok := outsideRows[w.Name]; ok {
+		return b.runOutside(ctx, s, row, b.options.total(row))
+	}
+	result, err := s.client.Run(ctx, b.scaled(w, s), b.options.measured.length)
+	if err != nil {
+		return outcome{}, err
+	}
+	count := float64(result.Latency.Count())
+	if w.IsIdle() {
+		count = result.Elapsed.Seconds()
+	}
+	if count == 0 {
+		return outcome{}, errors.New("no answer in the slice")
+	}
+	return outcome{
+		count:     count,
+		perSecond: result.PerSecond(),
+		p50us:     micros(result.Latency.Quantile(0.50)),
+		p99us:     micros(result.Latency.Quantile(0.99)),
+		clientCPU: result.ClientCPU,
+		timeouts:  int(result.Timeouts.Load()),
+		failures:  int(result.Failures.Load()),
+	}, nil
+}
+
 // slice runs one workload on one system. The servers' CPU time counts until they are idle again,
 // so that it includes the work that they postponed.
 func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.Sample, error) {
@@ -139,17 +180,10 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 		return report.Sample{}, err
 	}
 	endWatch := s.WatchMemory()
-	result, err := s.client.Run(ctx, b.scaled(w, s), b.options.measured.length)
+	result, err := b.apply(ctx, s, w)
 	memory, unread := endWatch()
 	if err := errors.Join(err, unread); err != nil {
 		return report.Sample{}, err
-	}
-	count := float64(result.Latency.Count())
-	if w.IsIdle() {
-		count = result.Elapsed.Seconds()
-	}
-	if count == 0 {
-		return report.Sample{}, errors.New("no answer in the slice")
 	}
 	loaded, err := readUsage(s.Cluster)
 	if err := errors.Join(err, s.AwaitIdle(ctx, b.options.measured.settle)); err != nil {
@@ -161,19 +195,24 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 		used := after.nodes[i] - before.nodes[i]
 		server, busiest = server+used, max(busiest, used)
 	}
-	other := after.machine - before.machine - server - result.ClientCPU
+	count := result.count
+	if w.Name == "idle" { // the wait for idle nodes is more of the same
+		count = after.at.Sub(before.at).Seconds()
+	}
+	other := after.machine - before.machine - server - result.clientCPU
 	return report.Sample{
-		PerSecond:     result.PerSecond(),
-		P50us:         micros(result.Latency.Quantile(0.50)),
-		P99us:         micros(result.Latency.Quantile(0.99)),
+		PerSecond:     result.perSecond,
+		P50us:         result.p50us,
+		P99us:         result.p99us,
 		ServerCPUus:   micros(server) / count,
-		ClientCPUus:   micros(result.ClientCPU) / count,
+		ClientCPUus:   micros(result.clientCPU) / count,
+		ReadBytes:     float64(after.read-before.read) / count,
 		ResidentBytes: float64(memory.Resident),
 		OwnBytes:      float64(memory.Own),
 		OtherCPUs:     max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
 		BusiestCPUus:  micros(busiest) / count,
-		Timeouts:      int(result.Timeouts.Load()),
-		Failures:      int(result.Failures.Load()),
+		Timeouts:      result.timeouts,
+		Failures:      result.failures,
 		LinkSample:    b.options.linkSample(before, loaded, count),
 	}, err
 }
@@ -196,13 +235,15 @@ type usage struct {
 	nodes   []time.Duration
 	machine time.Duration
 	traffic cluster.Traffic
+	read    int64 // bytes
 }
 
 func readUsage(c *cluster.Cluster) (usage, error) {
 	nodes, err := c.NodeCPU()
 	machine, err2 := cluster.MachineCPU()
 	traffic, err3 := c.Traffic()
-	return usage{time.Now(), nodes, machine, traffic}, errors.Join(err, err2, err3)
+	read, err4 := c.ReadBytes()
+	return usage{time.Now(), nodes, machine, traffic, read}, errors.Join(err, err2, err3, err4)
 }
 
 func micros(d time.Duration) float64 {

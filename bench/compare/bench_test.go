@@ -103,7 +103,7 @@ func TestSlicesAlternate(t *testing.T) {
 			if got.OwnBytes == 0 || got.ResidentBytes <= got.OwnBytes {
 				t.Errorf("%s: the memory of %+v", row.Name, got)
 			}
-			got.ResidentBytes, got.OwnBytes = 0, 0
+			got.ResidentBytes, got.OwnBytes, got.ReadBytes = 0, 0, 0
 			if got != want || len(row.Results[i].Rounds) != 2 {
 				t.Errorf("%s: %+v, want %+v", row.Name, got, want)
 			}

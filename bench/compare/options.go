@@ -66,6 +66,7 @@ type shape struct {
 	keys        int
 	versions    int
 	valueBytes  int
+	podValues   bool
 	clients     int
 	rangeKeys   int
 	watchers    int
@@ -97,7 +98,8 @@ func parse(args []string) (*options, error) {
 			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
 		"put, put1, hot, skewed, watched, pods, get, sget, mixed, range, page,\n"+
-		"txn, txn5, counter, compact, watch, idle")
+		"txn, txn5, counter, compact, churn, watch, idle; by other programs:\n"+
+		strings.Join(slices.Sorted(maps.Keys(outsideRows)), ", "))
 	seconds := f.Float64("seconds", 60, "`length` of a slice")
 	f.DurationVar(&o.measured.settle, "settle", 0,
 		"least `time` after a slice in which the servers' CPU still counts")
@@ -122,8 +124,9 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.shape.keys, "keys", 100_000, "`keys`, of 24 bytes")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
 	f.IntVar(&o.shape.valueBytes, "value-bytes", 256, "`bytes` of a value")
+	f.BoolVar(&o.shape.podValues, "pod-values", false, "values are like pods, not random")
 	f.IntVar(&o.shape.rangeKeys, "range-keys", 100, "`keys` of a range")
-	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the rows watch and watched")
+	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the rows with watches")
 	f.IntVar(&o.shape.perEndpoint, "connections", 2, "`connections` to each node")
 	f.BoolVar(&o.withTLS, "tls", false, "clients and nodes speak TLS")
 	f.BoolVar(&o.mutualTLS, "mutual-tls", false, "--tls, and clients must show a certificate")
@@ -149,7 +152,7 @@ func parse(args []string) (*options, error) {
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
 	o.withTLS = o.withTLS || o.mutualTLS
-	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants(), o.checkKills())
+	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants(), o.checkKills(), o.checkOutside())
 }
 
 // addSections takes a value of --sections.
@@ -226,6 +229,11 @@ func (o *options) check() error {
 func (o *options) workloads(s *load.Shape) ([]load.Workload, error) {
 	var chosen []load.Workload
 	for _, row := range o.rows {
+		if outside, ok := outsideRows[row]; ok {
+			title := fmt.Sprintf("%s, %d times", outside.title, o.total(outside))
+			chosen = append(chosen, load.Workload{Name: row, Title: title})
+			continue
+		}
 		w, err := load.Find(s, row)
 		if err != nil {
 			return nil, fmt.Errorf("--rows: %w", err)

@@ -41,6 +41,8 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		KeyBytes:     len(load.NewKeys(1)[0]),
 		ValueBytes:   o.shape.valueBytes,
 		KillsLeader:  o.killsLeader,
+		PodValues:    o.shape.podValues,
+		Programs:     o.programs(),
 	}
 	if len(o.sizes) > 0 {
 		r.Options.BySize, r.Options.Connections = true, o.shape.perEndpoint

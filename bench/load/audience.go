@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 // audience watches all keys, each by one watch of a range. Writers don't wait for it.
 type audience struct {
+	revision int64 // at which the first watch was created
 	events   atomic.Int64
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
@@ -30,10 +32,12 @@ func (c *Client) watchAll(ctx context.Context) (*audience, error) {
 		stream := strconv.Itoa(i % len(client.Endpoints()))
 		responses := client.Watch(metadata.AppendToOutgoingContext(ctx, "stream", stream),
 			string(first), clientv3.WithRange(string(last)+"\x00"), clientv3.WithCreatedNotify())
-		if r := <-responses; !r.Created {
+		r := <-responses
+		if !r.Created {
 			a.close()
 			return nil, fmt.Errorf("load: watcher %d was not created: %v", i, r.Err())
 		}
+		a.revision = cmp.Or(a.revision, r.Header.GetRevision())
 		a.watchers.Go(func() {
 			for r := range responses {
 				a.events.Add(int64(len(r.Events)))

@@ -56,15 +56,6 @@ func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*R
 		return &Result{Elapsed: length}, ctx.Err()
 	}
 	result := &Result{}
-	do := c.caller(w, result)
-	if w.Watchers > 0 {
-		f, err := c.watch(ctx, w, &result.Latency)
-		if err != nil {
-			return nil, err
-		}
-		defer f.close()
-		do = f.put
-	}
 	var watching *audience
 	if w.watched {
 		var err error
@@ -72,6 +63,15 @@ func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*R
 			return nil, err
 		}
 		defer watching.close()
+	}
+	do := c.caller(w, result, watching)
+	if w.Watchers > 0 {
+		f, err := c.watch(ctx, w, &result.Latency)
+		if err != nil {
+			return nil, err
+		}
+		defer f.close()
+		do = f.put
 	}
 	cpu, began := ownCPU(), time.Now()
 	err := loadgen.Plan{Clients: w.Clients, Rate: w.Rate, Duration: length}.Run(ctx, do)
@@ -82,8 +82,10 @@ func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*R
 	return result, err
 }
 
-// caller returns the function that makes one call of a workload.
-func (c *Client) caller(w *Workload, result *Result) func(context.Context, loadgen.Call) error {
+// caller returns the function that makes one call of a workload. watching may be nil.
+func (c *Client) caller(
+	w *Workload, result *Result, watching *audience,
+) func(context.Context, loadgen.Call) error {
 	sources := newSources(c.shape, w.Clients)
 	return func(ctx context.Context, call loadgen.Call) error {
 		var request Request
@@ -98,7 +100,11 @@ func (c *Client) caller(w *Workload, result *Result) func(context.Context, loadg
 		}
 		result.Latency.Add(time.Since(call.Start))
 		if w.compacts && call.Number == 0 {
-			_, err = c.clients[0].Compact(ctx, answer.Revision)
+			revision := answer.Revision
+			if watching != nil { // a later one could cancel a watch that lags
+				revision = watching.revision
+			}
+			_, err = c.clients[0].Compact(ctx, revision)
 		}
 		return err
 	}

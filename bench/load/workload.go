@@ -39,9 +39,11 @@ func (w *Workload) IsIdle() bool { return w.next == nil }
 type Shape struct {
 	Keys       Keys
 	ValueBytes int
-	Clients    int // of all rows but those that say 1
-	RangeKeys  int
-	Watchers   int
+	// PodValues makes values compress as Kubernetes' pods do. Otherwise they are random.
+	PodValues bool
+	Clients   int // of all rows but those that say 1
+	RangeKeys int
+	Watchers  int
 	// CountsFailures lets a run go on after a call has failed.
 	CountsFailures bool
 	// TLS is for endpoints with https://, and nil for others.
@@ -81,6 +83,13 @@ func (c *source) key() []byte {
 }
 
 func (c *source) value() []byte {
+	if c.shape.PodValues {
+		var pods []byte
+		for len(pods) < c.shape.ValueBytes {
+			pods = append(pods, podMaker().Pod(c.rand.IntN(objects.Deployments))...)
+		}
+		return pods[:c.shape.ValueBytes]
+	}
 	at := c.rand.IntN(len(c.values) - c.shape.ValueBytes)
 	return c.values[at : at+c.shape.ValueBytes]
 }
@@ -115,6 +124,10 @@ func Workloads(s *Shape) []Workload {
 		{
 			Name: "compact", Title: "put during a compaction" + many, Clients: s.Clients,
 			next: nextPut, compacts: true,
+		},
+		{
+			Name: "churn", Title: "watched put + compaction" + many, Clients: s.Clients,
+			next: nextPut, watched: true, compacts: true,
 		},
 		{
 			Name: "watch", Title: fmt.Sprintf("watch: 1 writer, %d watchers", s.Watchers),

@@ -49,6 +49,9 @@ type Options struct {
 	Keys         int     `json:"keys"`
 	KeyBytes     int     `json:"key_bytes"`
 	ValueBytes   int     `json:"value_bytes"`
+	PodValues    bool    `json:"pod_values,omitempty"`
+	// Programs are others' that made the load. Their slices have a count, and not SliceSeconds.
+	Programs []string `json:"programs,omitempty"`
 	// BySize means that the systems' names have their nodes and shards. Clients and Connections
 	// are then those of each node.
 	BySize bool `json:"by_size,omitempty"`
@@ -82,6 +85,8 @@ type Sample struct {
 	// mapped files.
 	ResidentBytes float64 `json:"resident_bytes"`
 	OwnBytes      float64 `json:"own_bytes"`
+	// ReadBytes is what all nodes read from files and sockets, per operation.
+	ReadBytes float64 `json:"read_bytes,omitempty"`
 	// RelativeCPU is ServerCPUus divided by ClientCPUus, which cancels the drift of a machine's
 	// speed. Result.Add sets it.
 	RelativeCPU float64 `json:"relative_cpu"`
@@ -125,6 +130,7 @@ func (r *Result) Add(s Sample) {
 		RelativeCPU:   r.median(relativeCPU.value),
 		ResidentBytes: r.median(resident.value),
 		OwnBytes:      r.median(ownMemory.value),
+		ReadBytes:     r.median(func(s Sample) float64 { return s.ReadBytes }),
 		OtherCPUs:     r.median(func(s Sample) float64 { return s.OtherCPUs }),
 		BusiestCPUus:  r.median(busiestCPU.value),
 		PauseUs:       r.median(func(s Sample) float64 { return s.PauseUs }),

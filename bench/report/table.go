@@ -54,6 +54,12 @@ func (r *Report) WriteTable(to io.Writer) error {
 		return err
 	}
 	var notes strings.Builder
+	if at := slices.IndexFunc(r.Rows, func(row Row) bool { return row.Name == "idle" }); at >= 0 {
+		for i, result := range r.Rows[at].Results {
+			fmt.Fprintf(&notes, "While idle, %s read %.1f kB a second in all.\n",
+				r.Systems[i], result.Median.ReadBytes/1e3)
+		}
+	}
 	for i, size := range r.Sizes {
 		fmt.Fprintf(&notes, "Afterwards %s used %d MB of disk in all.\n",
 			r.Systems[i], size.DiskBytes/1e6)
@@ -143,7 +149,7 @@ func (r *Report) caption() string {
 		network = fmt.Sprintf("with a link of %d Mbit/s each way for each node", o.LinkMbit)
 	}
 	layout := fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d", o.Nodes, network, o.Shards)
-	clients := fmt.Sprintf("%d connections", o.Connections)
+	clients := fmt.Sprintf("clientv3, %d connections", o.Connections)
 	if o.BySize {
 		layout = "Nodes x shards " + network
 		clients += fmt.Sprintf(" and %d clients a node", o.Clients)
@@ -155,14 +161,22 @@ func (r *Report) caption() string {
 	if o.Rounds == 1 {
 		rounds = "One slice"
 	}
-	rounds += fmt.Sprintf(" of %g s", o.SliceSeconds)
+	if len(o.Programs) > 0 {
+		clients = fmt.Sprintf("%s, %d clients", strings.Join(o.Programs, " and "), o.Clients)
+	} else {
+		rounds += fmt.Sprintf(" of %g s", o.SliceSeconds)
+	}
+	values := "values"
+	if o.PodValues {
+		values = "pods"
+	}
 	if o.KillsLeader {
 		rounds = fmt.Sprintf("Kills of each system's leader: %d, interleaved", o.Rounds)
 	}
-	return fmt.Sprintf("%s; %d keys of %d bytes, values of %d bytes.\n"+
-		"%s; clientv3, %s.\n"+
+	return fmt.Sprintf("%s; %d keys of %d bytes, %s of %d bytes.\n"+
+		"%s; %s.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
-		layout, o.Keys, o.KeyBytes, o.ValueBytes,
+		layout, o.Keys, o.KeyBytes, values, o.ValueBytes,
 		rounds, clients,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
