@@ -139,7 +139,7 @@ func (t *Tables) size() int {
 func (t *Tables) checkRoom() error {
 	if t.size() > tenantsBytesMax {
 		return kv.Invalid("there is no room for more tenants: with their users and roles they "+
-			"take %d KiB, the limit", tenantsBytesMax>>10)
+			"take %d KiB, the limit; delete some of them", tenantsBytesMax>>10)
 	}
 	return nil
 }

@@ -209,7 +209,7 @@ func (c *claim) count(events []kv.Event) error {
 	for i := range events {
 		v := &events[i].KV
 		if err := kv.CheckTenantKey(v.Key); err != nil {
-			return err
+			return fmt.Errorf("%w; delete it, and compact at a later revision", err)
 		}
 		c.bytes += int64(len(v.Key) + len(v.Value))
 		if v.Lease == 0 || events[i].Deleted {
@@ -218,7 +218,11 @@ func (c *claim) count(events []kv.Event) error {
 			c.leased[string(v.Key)] = v.Lease
 		}
 	}
-	if quota := cmp.Or(c.fill.QuotaBytes, kv.TenantQuotaMax); c.bytes > quota {
+	if c.bytes > kv.TenantQuotaMax {
+		return kv.Invalid("the keys and their history exceed the highest quota, %s; delete keys, "+
+			"and compact", notation.Size(kv.TenantQuotaMax))
+	}
+	if quota := c.fill.QuotaBytes; quota > 0 && c.bytes > quota {
 		return kv.Invalid("the keys and their history exceed the quota of %s; raise it, or compact",
 			notation.Size(quota))
 	}

@@ -93,7 +93,8 @@ func (c *leaseCopy) examine(ctx context.Context, l *copiedLease) (int64, error) 
 		return 0, nil
 	case outside != nil:
 		return 0, kv.Invalid("the lease %d (%[1]x) has keys of the prefix and also %.100q, but a "+
-			"lease belongs to one tenant", int64(l.id), outside)
+			"lease belongs to one tenant; put the keys of one side with another lease",
+			int64(l.id), outside)
 	}
 	return lease.Granted, err
 }

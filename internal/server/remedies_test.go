@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
@@ -154,27 +157,99 @@ func TestRemediesOfLostTenants(t *testing.T) {
 				_, err := backup.ReadFrom(r)
 				return err
 			}))
-			l.stop()
-			shards := must(repair.ReadReport(l.config.Dir)).Map
-			entry := shards.Tenants[0].Tenant
-			entry.State, entry.Sealed = placement.Switching, true
-			if !c.isCopied {
-				l.config.Dir = before
-			}
-			sums := l.plan().Reports // of the report as it is
-			report := must(repair.ReadReport(l.config.Dir))
-			report.Map = shards
-			plan := must(recovery.NewPlan([]*recovery.Report{report}, nil, 0))
-			plan.Reports = sums
-			must(0, repair.ApplyPlan(l.config.Dir, plan))
-			l.start().Close()
-			l.Client = l.clientAs(httpclient.Options{User: "root", Password: "root"})
+			l.recoverAmidJob(func(entry *placement.Tenant) {
+				entry.State, entry.Sealed = placement.Switching, true
+				if !c.isCopied {
+					l.config.Dir = before
+				}
+			})
 			l.awaitRemedy(verdict.TenantLost, says)
 			c.remedy(l, backup.Bytes())
 			l.awaitAllWell()
 			if got := must(l.Range(inTenant, kv.RangeRequest{})).KVs; len(got) != 1 {
 				t.Errorf("the tenant has %v", got)
 			}
+		})
+	}
+}
+
+// recoverAmidJob recovers the cluster with a map in which rewind has changed the first tenant.
+func (l *landlord) recoverAmidJob(rewind func(*placement.Tenant)) {
+	l.stop()
+	shards := must(repair.ReadReport(l.config.Dir)).Map
+	rewind(shards.Tenants[0].Tenant)
+	sums := l.plan().Reports // of the report as it is
+	report := must(repair.ReadReport(l.config.Dir))
+	report.Map = shards
+	plan := must(recovery.NewPlan([]*recovery.Report{report}, nil, 0))
+	plan.Reports = sums
+	must(0, repair.ApplyPlan(l.config.Dir, plan))
+	l.start().Close()
+	l.Client = l.clientAs(httpclient.Options{User: "root", Password: "root"})
+}
+
+// Each strike keeps the cluster from making a tenant of /a/.
+func TestRemediesOfRefusedClaims(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	t.Parallel()
+	type step = func(*landlord)
+	long := "/a/" + strings.Repeat("k", kv.ShortKeyBytes)
+	putWithNewLease := func(keys ...string) step {
+		return func(l *landlord) {
+			lease := must(l.LeaseGrant(l.t.Context(), kv.LeaseGrantRequest{TTL: 600}))
+			for _, key := range keys {
+				must(kv.Put(l.t.Context(), l, kv.PutRequest{Key: []byte(key), Lease: lease.ID}))
+			}
+		}
+	}
+	detach := func(l *landlord) {
+		must(l.CreateTenant(l.t.Context(), kvjson.TenantRequest{Name: "a"}))
+		l.recoverAmidJob(func(entry *placement.Tenant) { entry.State = placement.Switching })
+		must(0, l.DeleteUser(l.t.Context(), "a"))
+	}
+	for says, c := range map[string]struct{ strike, remedy step }{
+		"one side with another lease": {putWithNewLease("/a/1", "/b/1"), putWithNewLease("/b/1")},
+		"delete it, and compact at a later revision": {
+			func(l *landlord) { l.put(long) },
+			func(l *landlord) {
+				ctx := l.t.Context()
+				must(kv.Delete(ctx, l, kv.DeleteRequest{Range: kv.PointRange([]byte(long))}))
+				later := must(kv.Put(ctx, l, kv.PutRequest{Key: []byte("other")}))
+				must(l.Compact(ctx, later.Revision))
+			},
+		},
+		"the limit; delete some of them": {
+			func(l *landlord) {
+				root, _ := l.signIn("root")
+				must(l.PutRole(root, kvjson.Role{Name: "large"}))
+				grant := &pb.AuthRoleGrantPermissionRequest{
+					Name: "large", Perm: &authpb.Permission{Key: make([]byte, 750<<10)},
+				}
+				must(pb.NewAuthClient(l.conn).RoleGrantPermission(root, grant))
+			},
+			func(l *landlord) { must(0, l.DeleteRole(l.t.Context(), "large")) },
+		},
+		"its keys; adopt": {detach, func(l *landlord) {
+			must(l.PutUser(l.t.Context(), kvjson.User{Name: "owner", Password: new("owner")}))
+			adopt := kvjson.TenantRequest{Name: "a", Adopt: true}
+			adopt.Users = []string{"owner"}
+			must(l.CreateTenant(l.t.Context(), adopt))
+		}},
+		"or delete that": {detach, func(l *landlord) {
+			must(0, l.DeleteTenant(l.t.Context(), "a"))
+		}},
+	} {
+		virtual.Run(t, says, func(t *testing.T) {
+			l := newLandlord(t)
+			c.strike(l)
+			l.addPrefix("a")
+			l.awaitRemedy(verdict.TenantJobFailed, says)
+			c.remedy(l)
+			l.awaitAllWell()
+			l.awaitVerdict("the claim", func(*verdict.Verdict) bool {
+				hasIt := func(t kvjson.Tenant) bool { return t.Prefix == "/a/" }
+				return slices.ContainsFunc(must(l.Tenants(t.Context())), hasIt)
+			})
 		})
 	}
 }
