@@ -188,6 +188,12 @@ var diskDrills = []drill{
 		leave(100*mib, 1, 2), (*patient).mend,
 	},
 	{
+		"room for one copy",
+		kinds{verdict.NoRoomForCopy},
+		"undo the drain once the old one is gone. The node then waits up to 5 minutes",
+		(*patient).outdateLargeCopy, steps(drain, undrain, skipNoRoomPause),
+	},
+	{
 		"behind",
 		kinds{verdict.NodeBehind},
 		"It catches up by itself",
@@ -284,6 +290,12 @@ var diskDrills = []drill{
 		kinds{health.NodeFailed},
 		"Two histories",
 		steps((*patient).backUp, (*patient).divergeFromThird), (*patient).restoreAll,
+	},
+	{
+		"lost map restored",
+		kinds{health.HistoriesMixed},
+		"Recover or restore",
+		steps((*patient).backUp, (*patient).spreadLostMap), (*patient).restoreAll,
 	},
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -266,6 +267,55 @@ func (p *patient) divergeFromThird() {
 	virtual.Wait(5 * time.Second) // in an election, the third could get the majority
 	p.start(2)
 	p.awaitFailure(2, replica.ErrDiverged, datadir.TwoHistoriesPage)
+}
+
+// outdateLargeCopy makes the third node need a snapshot, which does not fit beside its old copy.
+func (p *patient) outdateLargeCopy() {
+	stop(0, 1, 2)(p)
+	bounds := replica.DefaultBounds()
+	bounds.LogKeepBytes = 1
+	for i := range p.configs {
+		p.configs[i].hooks.bounds = bounds
+	}
+	steps(start(0, 1, 2), awaitPut)(p)
+	p.put(0, "b", string(noise(mib)))
+	steps(fillWithKeys(600*mib, 2), stop(2), awaitPut)(p)
+	stored := *p.disks[2].takenBytes.Load()
+	arriving := filepath.Join(p.configs[2].Dir, datadir.IngestDir, "*.sst")
+	p.disks[2].takenBytes.Store(new(func() uint64 {
+		if files, _ := filepath.Glob(arriving); len(files) > 0 { // their sizes lag behind
+			return stored() + 1000*mib
+		}
+		return stored()
+	}))
+	p.load(0, 5)
+	for _, n := range p.nodes[:2] {
+		p.must(n.engine.Flush())
+	}
+	virtual.Wait(5 * time.Second) // they truncate their logs
+	p.start(2)
+}
+
+// skipNoRoomPause lets that time pass for the third node's misfits. To wait would cost seconds.
+func skipNoRoomPause(p *patient) {
+	room := &p.nodes[2].snapshots.room
+	room.mu.Lock()
+	defer room.mu.Unlock()
+	for shard, m := range room.misfits {
+		m.at = m.at.Add(-5 * time.Minute)
+		room.misfits[shard] = m
+	}
+}
+
+// spreadLostMap gives the nodes a shard map that the system shard has not made.
+func (p *patient) spreadLostMap() {
+	lost := *p.nodes[0].shards.Map()
+	lost.System.Epoch += 100
+	for _, n := range p.nodes {
+		for _, t := range n.threads.get() {
+			t.mapChanged(&lost)
+		}
+	}
 }
 
 // abortThird is SIGQUIT: the third node sends nothing more, and its files stay as they are.

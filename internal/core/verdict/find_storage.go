@@ -71,7 +71,8 @@ func (v *Verdict) findDisks() {
 				n.Name, v.nameShards(shardsWithoutSpace), notation.Size(s.FreeBytes),
 				notation.Size(s.ReserveBytes))
 			v.advise("Enlarge the disk, or run miruvor node drain. A new copy is stored beside " +
-				"an old one first: if only one fits, undo the drain once the old one is gone.")
+				"an old one first: if only one fits, undo the drain once the old one is gone. " +
+				"The node then waits up to 5 minutes for the new one.")
 		case s.FreeBytes < 2*s.ReserveBytes && !v.Faults.Has(n.ID, health.DiskFull):
 			v.report(DiskNearlyFull, n.ID,
 				"the disk of %s is nearly full: %s free, and it stores no puts below %s",
