@@ -3,13 +3,17 @@ package follow
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/verdict"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/sched"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // fencedEtcd has the leases 1 to 3, which it renews and never revokes.
@@ -70,6 +74,55 @@ func TestRenewalBehindFenceCountsUntilTheLeaseEnds(t *testing.T) {
 				t.Errorf("look %d finds %d, want %d", i, got, want)
 			}
 			time.Sleep(renewalsPause)
+		}
+	})
+}
+
+// oldEtcd is a fencedEtcd that can be stopped.
+type oldEtcd struct {
+	*fencedEtcd
+	fence   fenceID
+	stopped error
+}
+
+func (e *oldEtcd) Alarms(context.Context) ([]kv.Alarm, error) {
+	return []kv.Alarm{e.fence.alarm()}, e.stopped
+}
+
+func (e *oldEtcd) Peek(context.Context, kv.RangeRequest) (kv.RangeResponse, error) {
+	return kv.RangeResponse{}, e.stopped
+}
+
+type leadingNode struct{ Node }
+
+func (leadingNode) Standing() kv.Standing { return kv.Standing{Node: 1, Leader: 1} }
+
+func TestStoppedSourceEndsTheFindingOfRenewals(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newFencedEtcd()
+		r := &record{Source: []string{"etcd"}, Fence: newFence(1, 1), Left: kv.SourceFenced}
+		old, d := &oldEtcd{fencedEtcd: e, fence: r.Fence}, driver{Store: s}
+		s.Node, s.clients.open = leadingNode{}, []*client{{Source: old}}
+		s.known.Store(r)
+		look := func() []kv.Finding {
+			time.Sleep(renewalsPause)
+			e.renewedAt[1] = time.Now()
+			if err := d.observe(t.Context(), r); err != nil {
+				t.Fatal(err)
+			}
+			answers := []kv.StatusAnswer{{Status: kv.Status{Follow: s.status(r)}}}
+			return slices.DeleteFunc(verdict.Judge(nil, placement.NewReports(answers)).Findings,
+				func(f kv.Finding) bool { return !strings.HasPrefix(string(f.Kind), "source_") })
+		}
+		look()
+		if found := look(); len(found) != 1 || found[0].Kind != verdict.SourceInUse ||
+			!strings.Contains(found[0].Remedy, "Stop the old source") {
+			t.Fatalf("the findings are %v", found)
+		}
+		old.stopped = kv.ErrStopped
+		if found := look(); len(found) > 0 {
+			t.Errorf("after the stop the findings are %v", found)
 		}
 	})
 }
