@@ -254,6 +254,31 @@ func TestRemediesEndFindings(t *testing.T) {
 	}
 }
 
+// Both sides of a partition have a leader, but the one of shard 2 gets no revisions.
+func TestMendedNetworkEndsShardDown(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	prove(t, setting{nodes: 5, splitAt: []string{"m"}, health: true}, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		st.placeShard(st.node(1), 2, 4, 5, 3)
+		st.Wait(10 * time.Second)
+		for _, h := range st.nodes[3:] {
+			st.isolate(h, st.nodes[:3]...)
+		}
+		st.Wait(15 * time.Second)
+		if v := st.judge(); v.Serves || !slices.ContainsFunc(v.Findings, func(f kv.Finding) bool {
+			return f.Kind == verdict.ShardDown && strings.Contains(f.Remedy, "Mend the network")
+		}) {
+			st.Failf("serves: %v, with %v", v.Serves, v.Findings)
+		}
+		st.Heal()
+		st.Until("no findings", 2*time.Minute, func() bool {
+			st.Wait(time.Second)
+			return len(st.judge().Findings) == 0
+		})
+		st.node(4).put("z", "1")
+	})
+}
+
 // moveOff gives shard 1 to the other nodes while a fault goes on, and waits until it needs the sick
 // node no more.
 func (st *cluster) moveOff(sick *node, fault grayFault) {
