@@ -361,6 +361,16 @@ func (w *saturable) hostTenants(count int, demand float64) {
 	}
 }
 
+// copyEverywhere gives each member all keys.
+func copyEverywhere(w *saturable) {
+	w.m.System.Replicas = Everywhere
+	w.change = func(answers []kv.StatusAnswer) {
+		for i := range answers {
+			answers[i].Status.Everywhere = true
+		}
+	}
+}
+
 func TestRemediesEndSaturation(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	type step = func(*saturable)
@@ -368,22 +378,14 @@ func TestRemediesEndSaturation(t *testing.T) {
 	hotKey := func(w *saturable) { w.hotKey = true }
 	// To this world, nodes that are twice as fast are the same as half the rates.
 	halveUse := func(w *saturable) { w.demand, w.tenants[kv.FirstTenant] = w.demand/2, 75 }
-	everywhere := func(w *saturable) {
-		w.m.System.Replicas = Everywhere
-		w.change = func(answers []kv.StatusAnswer) {
-			for i := range answers {
-				answers[i].Status.Everywhere = true
-			}
-		}
-	}
 	for _, c := range []struct {
 		says           string
 		nodes          int
 		strike, remedy step
 	}{
 		{"Add nodes, or use faster ones", 3, func(*saturable) {}, halveUse},
-		{"not help. Use faster ones", 3, everywhere, halveUse},
-		{"set replicas on all members, and only then add", 3, everywhere, func(w *saturable) {
+		{"not help. Use faster ones", 3, copyEverywhere, halveUse},
+		{"set replicas on all members, and only then add", 3, copyEverywhere, func(w *saturable) {
 			w.change = func(answers []kv.StatusAnswer) {
 				for i := range answers {
 					answers[i].Status.Replicas = 3
@@ -410,6 +412,15 @@ func TestRemediesEndSaturation(t *testing.T) {
 				answers[0].Status.Alarms = []kv.Alarm{{Node: 1, Kind: kv.AlarmCorrupt}}
 			}
 		}, func(w *saturable) { w.change = nil }},
+		{"once its nodes work", 5, func(w *saturable) {
+			w.down[3] = true
+		}, func(w *saturable) { w.down[3] = false }},
+		{"have disk space", 5, func(w *saturable) {
+			w.full[3] = true
+		}, func(w *saturable) { w.full[3] = false }},
+		{"no node is leaving", 6, func(w *saturable) {
+			w.m.Node(6).State = NodeLeaving
+		}, func(w *saturable) { w.m.Node(6).State = NodeGone }},
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			w := newSaturable(t, c.nodes, 150)
