@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/pingcap/go-ycsb/pkg/measurement"
 	_ "github.com/pingcap/go-ycsb/pkg/workload" // registers "core"
 	"github.com/pingcap/go-ycsb/pkg/ycsb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func main() {
@@ -39,7 +41,13 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	client.NewClient(settings, workload, client.DbWrapper{DB: db}).Run(context.Background())
+	endpoints := strings.Split(settings.GetString("etcd.endpoints", ""), ",")
+	forScans, err := clientv3.NewFromURLs(endpoints)
+	if err != nil {
+		return err
+	}
+	measured := client.DbWrapper{DB: scanner{db, forScans}}
+	client.NewClient(settings, workload, measured).Run(context.Background())
 	measurement.Output()
-	return db.Close()
+	return errors.Join(db.Close(), forScans.Close())
 }
