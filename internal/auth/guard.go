@@ -69,8 +69,12 @@ func inTenant[T any](
 			s.rebind(bound)
 		}
 		isRetry = true
-		v, routed := g.latest(), ctx // the view of enter is at least as new
-		store, err := g.enter(ctx, q, allowed)
+		v, routed := g.latest(), ctx // the view of tryAdmit is at least as new
+		t, err := g.tryAdmit(ctx, q, allowed)
+		if err != nil {
+			return err
+		}
+		store, err := g.storeOf(ctx, t)
 		if err != nil {
 			return err
 		}

@@ -140,20 +140,29 @@ func (r *rights) enter(ctx context.Context, u *User, q target) (*Tenant, error) 
 	return t, s.bind(t, r)
 }
 
-// admit is check for a call that goes to a tenant, which it returns. Permissions come first, so
-// that an error names a tenant only to those who may use its keys.
+// admit is tryAdmit until the call is routed.
 func (k *Keeper) admit(
 	ctx context.Context, q target, allowed func(*User, *rights) error,
 ) (t *Tenant, err error) {
+	err = k.untilRouted(ctx, func() (err error) {
+		t, err = k.tryAdmit(ctx, q, allowed)
+		return err
+	})
+	return t, err
+}
+
+// tryAdmit is check for a call that goes to a tenant, which it returns. Permissions come first, so
+// that an error names a tenant only to those who may use its keys.
+func (k *Keeper) tryAdmit(
+	ctx context.Context, q target, allowed func(*User, *rights) error,
+) (t *Tenant, err error) {
 	if !k.Open() {
-		err = k.untilRouted(ctx, func() error {
-			stale := q.stale && (q.keys == nil || k.readsByLastView(ctx))
-			return k.check(ctx, stale, func(u *User, r *rights) (err error) {
-				if err = allowed(u, r); err == nil {
-					t, err = r.enter(ctx, u, q)
-				}
-				return err
-			})
+		stale := q.stale && (q.keys == nil || k.readsByLastView(ctx))
+		err = k.check(ctx, stale, func(u *User, r *rights) (err error) {
+			if err = allowed(u, r); err == nil {
+				t, err = r.enter(ctx, u, q)
+			}
+			return err
 		})
 	}
 	if t != nil || err != nil {
