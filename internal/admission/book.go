@@ -6,6 +6,7 @@ import "cmp"
 type book struct {
 	rule
 	resource Resource
+	budget   *budget
 	// excess is the part of total by which accounts have overdrawn. Others don't pay for it.
 	total, excess int64
 	held          map[*Account]int64
@@ -50,9 +51,17 @@ func (b *book) try(h *Hold, n int64) bool {
 }
 
 func (b *book) fits(a *Account, n, factor int64) bool {
-	held, free := b.held[a], b.size-b.total+b.excess-n
-	return free >= 0 && held+n <= b.limit(a) && (factor == 0 || held <= factor*free)
+	return b.fitsIn(min(b.free(), b.budget.freeFor(b)), a, n, factor)
 }
+
+// fitsIn is the rule of the ledger, for an amount that is free.
+func (b *book) fitsIn(free int64, a *Account, n, factor int64) bool {
+	held, left := b.held[a], free-n
+	return left >= 0 && held+n <= b.limit(a) && (factor == 0 || held <= factor*left)
+}
+
+// free returns what the resource's own bound leaves.
+func (b *book) free() int64 { return b.size - b.total + b.excess }
 
 // limit returns the most that an account may hold, however much is free.
 func (b *book) limit(a *Account) int64 {
@@ -89,6 +98,9 @@ func (b *book) rank(h *Hold, n int64) int64 {
 
 // next returns the waiter with the lowest rank of those that are first in their lines, or nil.
 func (b *book) next() (first *waiter) {
+	if len(b.lines) == 0 {
+		return nil
+	}
 	var least int64
 	var oldest uint64
 	for a, waiting := range b.lines {
@@ -102,8 +114,17 @@ func (b *book) next() (first *waiter) {
 	return first
 }
 
-// grant serves waiters while the next one fits.
+// grant serves those that wait for what the book has freed.
 func (b *book) grant() {
+	if b.resource.isMemory() {
+		b.budget.serve()
+	} else {
+		b.serve()
+	}
+}
+
+// serve serves waiters while the next one fits.
+func (b *book) serve() {
 	for w := b.next(); w != nil && b.fits(w.hold.account, w.n, b.factor); w = b.next() {
 		waiting := b.lines[w.hold.account]
 		b.served++

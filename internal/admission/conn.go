@@ -216,7 +216,7 @@ func (l *Ledger) hasStalled(c *Conn, unread time.Duration) bool {
 		return false
 	}
 	owner := c.owner.Load()
-	for r := Answers; r.isMemory(); r++ {
+	for r := range memories {
 		if c.held[r] > 0 && l.isShort(r) && l.books[r].isLargeHolder(owner) {
 			return true
 		}
@@ -236,7 +236,7 @@ func (l *Ledger) IsBusy() bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for r := Answers; r.isMemory(); r++ {
+	for r := range memories {
 		if l.isShort(r) {
 			return true
 		}
@@ -246,7 +246,8 @@ func (l *Ledger) IsBusy() bool {
 
 // isShort reports whether a resource is short, and only ending calls can free it.
 func (l *Ledger) isShort(r Resource) bool {
-	return l.books[r].isShort() && (r != Events || l.eventsGrace == 0)
+	b := &l.books[r]
+	return (b.isShort() || b.budget.isWantedFrom(b)) && (r != Events || l.eventsGrace == 0)
 }
 
 // Tick closes the connections that were refused, and those whose clients don't read what others
@@ -255,6 +256,7 @@ func (l *Ledger) Tick() {
 	var stalled, refused []*Conn
 	l.mu.Lock()
 	l.forgetGuests()
+	l.budget.serve() // the overhead may have shrunk
 	l.eventsGrace = max(l.eventsGrace-TickInterval, 0)
 	for _, c := range l.conns {
 		if c.socket == nil {

@@ -33,6 +33,6 @@
 // (decision 63). It has the two ports, at which the reads and the writes of all APIs are limited.
 // An account has a part of each limit, and before the limiter of a shard it waits for its rates and
 // its Turn. The Ledger also bounds what callers hold for as long as they like: memory for messages,
-// answers and events, streams, connections and leases. resource.go lists these, and book.go has
-// the one rule for all.
+// answers and events, streams, connections and leases. resource.go lists these, book.go has the
+// one rule for all, and budget.go the bound that all kinds of memory share.
 package admission

@@ -17,6 +17,9 @@ type Config struct {
 	RequestTimeout time.Duration
 	// BurstBytes is the memory for a burst of writes, if above the default of WriteBytes.
 	BurstBytes int64
+	// MemoryBytes is the node's memory, 0 if that is unknown. A small node has lower ports.
+	MemoryBytes int64
+	Budget      Budget
 	// Now must be safe for concurrent use; nil is time.Now.
 	Now func() time.Time
 	// Log gets the refusals.
@@ -37,8 +40,9 @@ type Ledger struct {
 	// own is the account of the calls that have none.
 	own *Account
 
-	mu    sync.Mutex
-	books [resources]book
+	mu     sync.Mutex
+	books  [resources]book
+	budget budget
 	// users has the accounts of users and tenants, guests those of connections without a user.
 	users, guests map[string]*Account
 	conns         map[ConnID]*Conn
@@ -59,16 +63,18 @@ func NewLedger(cfg Config) *Ledger {
 		users: map[string]*Account{}, guests: map[string]*Account{},
 		queue: fairQueue{now: cfg.Now, window: costWindow{size: windowDefault}},
 	}
-	l.ports[readPort] = newPort(readPort, ReadBytes, &cfg)
-	l.ports[writePort] = newPort(writePort, portWriteBytes(cfg.BurstBytes), &cfg)
+	l.ports[readPort] = newPort(readPort, ReadBytes.within(cfg.MemoryBytes), &cfg)
+	l.ports[writePort] = newPort(writePort, portWriteBytes(&cfg), &cfg)
 	l.activity.names = make(chan string, 2)
 	l.metrics.init()
 	l.own = l.newAccount("this node")
 	for r := range resources {
 		l.books[r] = book{
-			rule: rules[r], resource: r, held: map[*Account]int64{}, lines: map[*Account]*line{},
+			rule: rules[r], resource: r, budget: &l.budget,
+			held: map[*Account]int64{}, lines: map[*Account]*line{},
 		}
 	}
+	l.budget = budget{cfg.Budget, l.books[:memories], l.books[memories:], l.ports}
 	return l
 }
 
@@ -149,6 +155,7 @@ func (h *Hold) Await(ctx context.Context, key any, n int64) error {
 		return nil
 	}
 	w := h.book.enqueue(h, key, n)
+	h.book.budget.serve() // others need no longer wait for what this caller holds
 	l.mu.Unlock()
 	defer h.account.noteWait(h.book.name, l.cfg.Now())
 	select {
@@ -190,6 +197,9 @@ func (h *Hold) refuse() error {
 	a, b := h.account, h.book
 	a.ledger.mu.Lock()
 	held, total, size, limit := b.held[a], b.total, b.size, b.limit(a)
+	if free := b.budget.freeFor(b); free < b.free() {
+		size = total + max(free, 0) // what other resources leave
+	}
 	a.ledger.mu.Unlock()
 	if held >= limit {
 		return limitError{a.refuse(b.name, "is limited to %d %s", limit, b.name)}

@@ -53,7 +53,7 @@ func newPort(index int, bytes Bounds, cfg *Config) *port {
 	target := cfg.RequestTimeout / portTargetDivisor
 	// Don't lower the limit on a stall: all requests may be for one shard, whose own
 	// limiter refuses them.
-	requests := RequestBounds
+	requests := RequestBounds.within(cfg.MemoryBytes)
 	requests.Stalled, bytes.Stalled = requests.Default, bytes.Default
 	return &port{index: index, limiter: &RequestLimiter{
 		Requests: New(requests, target, cfg.Now), Bytes: New(bytes, target, cfg.Now),

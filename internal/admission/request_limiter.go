@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,11 +19,27 @@ var (
 	ReadBytes  = Bounds{Min: 16 << 20, Stalled: 4 << 20, Default: 64 << 20, Max: 128 << 20}
 )
 
-// portWriteBytes returns WriteBytes for a port that has memory for a burst of that many bytes. A
-// port can't make a burst wait at the client: gRPC clients send their messages interleaved.
-func portWriteBytes(burst int64) Bounds {
-	b := WriteBytes
-	b.Default, b.Max, b.Bursts = max(b.Default, burst), max(b.Max, burst), true
+// The bounds above are for a node with fullMemory or more, as one in a container of 1 GiB has.
+// They shrink with the memory above baseMemory, down to an eighth.
+const (
+	fullMemory = 750 << 20
+	baseMemory = 128 << 20
+)
+
+// within returns the bounds for a node's memory, where 0 is unknown.
+func (b Bounds) within(memoryBytes int64) Bounds {
+	const whole = fullMemory - baseMemory
+	part := min(max(cmp.Or(memoryBytes, fullMemory)-baseMemory, whole/8), whole)
+	b.Default, b.Max = b.Default*part/whole, b.Max*part/whole
+	b.Min = min(b.Min, b.Default)
+	return b
+}
+
+// portWriteBytes returns WriteBytes for a port that has memory for a burst. A port can't make a
+// burst wait at the client: gRPC clients send their messages interleaved.
+func portWriteBytes(cfg *Config) Bounds {
+	b := WriteBytes.within(cfg.MemoryBytes)
+	b.Default, b.Max, b.Bursts = max(b.Default, cfg.BurstBytes), max(b.Max, cfg.BurstBytes), true
 	return b
 }
 

@@ -9,15 +9,16 @@ import (
 // Resource is something of a node that callers hold.
 type Resource uint8
 
-// The resources. The first five are bytes of memory.
+// The resources. The first five are bytes of memory, and draw on one budget. A request that holds
+// one of these waits only for later ones.
 const (
-	// Answers are those of up to one page, LongAnswers those of several.
-	Answers Resource = iota
-	LongAnswers
 	// Messages are the requests that no port counts, and long headers.
-	Messages
+	Messages Resource = iota
 	// Transactions are those with many operations, from before they are decoded to their answer.
 	Transactions
+	// Answers are those of up to one page, LongAnswers those of several.
+	Answers
+	LongAnswers
 	Events
 	// Guesses are the gets that are read without memory, to learn their length.
 	Guesses
@@ -56,6 +57,9 @@ type rule struct {
 	factor int64
 	// callerMax bounds each caller, and tenantMax each tenant, unless they are 0.
 	callerMax, tenantMax int64
+	// unitBytes is about the memory of one, for a resource that is not itself memory. Much of it is
+	// the stacks of goroutines.
+	unitBytes int64
 }
 
 var rules = [resources]rule{
@@ -65,11 +69,11 @@ var rules = [resources]rule{
 	Transactions:     {name: "transaction_bytes", size: 1 << 30, factor: 3},
 	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
 	Guesses:          {name: "gets_without_memory", size: 32, callerMax: 4},
-	Streams:          {name: "streams", size: 44_000, factor: 3},
-	Calls:            {name: "calls", size: 44_000, factor: 3},
-	Watches:          {name: "watches", size: Unlimited, factor: 3},
-	Connections:      {name: "connections", size: Unlimited, factor: 3},
-	guestConnections: {name: "guest_connections", size: Unlimited},
+	Streams:          {name: "streams", size: 44_000, factor: 3, unitBytes: 32 << 10},
+	Calls:            {name: "calls", size: 44_000, factor: 3, unitBytes: 16 << 10},
+	Watches:          {name: "watches", size: Unlimited, factor: 3, unitBytes: 2 << 10},
+	Connections:      {name: "connections", size: Unlimited, factor: 3, unitBytes: 32 << 10},
+	guestConnections: {name: "guest_connections", size: Unlimited, unitBytes: 32 << 10},
 	Relays:           {name: "http2_requests", size: Unlimited, factor: 3},
 	Leases:           {name: "leases", size: 1_400_000, factor: 3},
 	Renewals:         {name: "renewals", size: 22_000, factor: 3},
@@ -79,7 +83,10 @@ var rules = [resources]rule{
 	Files:            {name: "temporary_files", size: 16, callerMax: 4},
 }
 
-func (r Resource) isMemory() bool { return r <= Events }
+// memories is the number of resources that are memory.
+const memories = Events + 1
+
+func (r Resource) isMemory() bool { return r < memories }
 
 // limitIn returns the limit that a share sets, 0 for none.
 func (r Resource) limitIn(s *kv.Share) int64 {

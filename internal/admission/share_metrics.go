@@ -15,6 +15,8 @@ const (
 	limitBytes    = "bytes"
 	limitUnread   = "unread"
 	limitOverload = "overload"
+	limitMemory   = "memory_bytes"
+	limitOverhead = "overhead_bytes"
 	// LimitHandshakes is for a connection that is closed before its first bytes, to make room.
 	LimitHandshakes = "handshakes"
 )
@@ -89,8 +91,14 @@ func (l *Ledger) Collect(ch chan<- prometheus.Metric) {
 	gauge(l.metrics.waiting, int64(waiting))
 	gauge(l.metrics.window, window)
 	l.mu.Lock()
-	books := l.books
+	books, memory, overhead := l.books, l.budget.held()+l.budget.taken(), l.budget.overhead()
 	l.mu.Unlock()
+	if gauge(l.metrics.held, memory, limitMemory); l.budget.Bytes > 0 {
+		gauge(l.metrics.size, l.budget.Bytes, limitMemory)
+	}
+	if gauge(l.metrics.held, overhead, limitOverhead); l.budget.OverheadBytes > 0 {
+		gauge(l.metrics.size, l.budget.OverheadBytes, limitOverhead)
+	}
 	for _, b := range books {
 		if gauge(l.metrics.held, b.total, b.name); b.size != Unlimited {
 			gauge(l.metrics.size, b.size, b.name)

@@ -14,10 +14,11 @@ import (
 // Shares of a node's memory (Config.MemoryBytes): a tenth for the engine's cache, a
 // fifth for its memtables if the disk does not keep up, a sixteenth for the newest log
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
-// versions in ranges. Half of it may hold responses to long ranges, and an eighth each other
-// responses, pending writes, and unread events. A twelfth is for the messages of streams, a
-// quarter for decoded transactions, and the rest for the garbage collector. Larger sizes than these
-// limits are of little use, except for caches: see blockCacheBytes.
+// versions in ranges. An eighth is for pending writes. What callers hold has one budget: see
+// budgetOf. Of the node's memory, responses to long ranges may take at most half, decoded
+// transactions a quarter, other responses and unread events an eighth each, and the messages of
+// streams a twelfth. Larger sizes than these limits are of little use, except for caches: see
+// blockCacheBytes.
 const (
 	cacheBytesUsual   = 128 << 20
 	cacheBytesMin     = 8 << 20 // of one that is set
@@ -118,9 +119,44 @@ var ledgerDivisors = map[admission.Resource]int64{
 	admission.Leases:       4 << 10,
 }
 
+// A busy node of any size needs memory for its runtime, its peers' messages and its log's buffers.
+// So a small one has less than its share for callers: these amounts come off first.
+const (
+	baseBytes         = 128 << 20
+	overheadBaseBytes = 160 << 20
+)
+
+// budgetOf returns the bounds for all that callers hold. Bytes is what the caches and the engine
+// leave when they are full.
+func budgetOf(memoryBytes int64) admission.Budget {
+	const smallCachesBytes = 48 << 20 // by which those of a small node exceed three eighths
+	besideCaches := memoryBytes/8*5 - smallCachesBytes
+	return admission.Budget{
+		Bytes:         max(min(besideCaches, (memoryBytes-baseBytes)/10*7), memoryBytes/4),
+		OverheadBytes: max(memoryBytes-overheadBaseBytes, memoryBytes/6),
+	}
+}
+
+// sizeLedger sets the bounds of a ledger. No kind of memory may take the last ninth of the budget.
+func sizeLedger(l *admission.Ledger, memoryBytes int64) {
+	for resource, divisor := range ledgerDivisors {
+		most := l.Size(resource)
+		if memoryBytes > 0 {
+			most = min(most, budgetOf(memoryBytes).Bytes/9*8)
+		}
+		l.SetSize(resource, shareOf(memoryBytes, divisor, most))
+	}
+	l.SetSize(admission.Watches, int64(watchBounds(memoryBytes).WatchesMax))
+}
+
 // pendingWriteBytes returns the limit for writes that were received and are not answered yet.
 func pendingWriteBytes(memoryBytes int64) int64 {
-	return shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
+	const copies = 6 // as a message, decoded, in the log, for two peers, and in a memtable
+	if memoryBytes == 0 {
+		return nodeWriteBytesMax
+	}
+	spare := max((memoryBytes-baseBytes)/copies, 2*admission.WriteBytes.Min)
+	return min(shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax), spare)
 }
 
 // A watch takes about watchBytes. A node allows watchesMin however little memory it has.
@@ -135,6 +171,12 @@ const (
 	pendingBytesMin = 4 << 20
 )
 
+// A node reads history for one group of watches for each catchUpBytes of its memory.
+const (
+	catchUpBytes = 40 << 20
+	catchUpsMin  = 4
+)
+
 // watchBounds returns the limits of a hub. Events for slow clients get a share of the
 // memory, and the watches as much. One stream may have half of them: etcd's clients put all
 // their watches on one, and a client that leaks them must leave room for the others.
@@ -142,6 +184,8 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 	bounds := watch.DefaultBounds()
 	bounds.AllBytesMax = int(shareOf(memoryBytes, watchDivisor, int64(bounds.AllBytesMax)))
 	bounds.PendingBytesMax = max(bounds.AllBytesMax/pendingDivisor, pendingBytesMin)
+	catchUps := shareOf(memoryBytes, catchUpBytes, int64(bounds.CatchUpsMax))
+	bounds.CatchUpsMax = max(int(catchUps), catchUpsMin)
 	room := shareOf(memoryBytes, watchDivisor*watchBytes, int64(bounds.WatchesMax))
 	bounds.WatchesMax = max(int(room), watchesMin)
 	bounds.StreamWatchesMax = bounds.WatchesMax / 2

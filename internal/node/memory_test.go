@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -50,6 +51,49 @@ func TestCachesGrowWithMemory(t *testing.T) {
 			t.Errorf("%s: %d and %d MiB, want %d and %d",
 				name, blocks, recent, c.blocksMiB, c.recentMiB)
 		}
+	}
+}
+
+// The budget fits beside the caches and the engine, and each kind of memory fits into it.
+func TestBudgetFits(t *testing.T) {
+	for _, memory := range []int64{192 << 20, 384 << 20, 600 << 20, 768 << 20, 3 << 30, 48 << 30} {
+		c, budget := Config{MemoryBytes: memory}, budgetOf(memory).Bytes
+		caches := EngineBytesMax(memory, 0) + logCacheBytes(memory) + 2*int64(c.recentBytes())
+		if caches+budget > memory {
+			t.Errorf("of %d bytes, caches take %d and callers %d", memory, caches, budget)
+		}
+		l := admission.NewLedger(admission.Config{})
+		sizeLedger(l, memory)
+		for r := admission.Messages; r <= admission.Events; r++ {
+			if l.Size(r) >= budget {
+				t.Errorf("of a budget of %d, resource %d may take %d", budget, r, l.Size(r))
+			}
+		}
+		if long := l.Size(admission.LongAnswers); memory >= 768<<20 && long != memory/2 {
+			t.Errorf("of %d bytes, a list may take %d", memory, long)
+		}
+	}
+}
+
+// In a container of 1 GiB, the budget leaves a lone caller its three quarters of each resource.
+func TestBudgetLeavesEachResourceItsSize(t *testing.T) {
+	const memory = 768 << 20
+	for _, r := range []admission.Resource{
+		admission.Messages, admission.Transactions, admission.Answers, admission.Events,
+		admission.Streams, admission.Calls, admission.Watches,
+	} {
+		l := admission.NewLedger(admission.Config{MemoryBytes: memory, Budget: budgetOf(memory)})
+		sizeLedger(l, memory)
+		h, step, steps := l.Open(t.Context(), r), l.Size(r)/100, 0
+		for h.Try(step) {
+			steps++
+		}
+		if steps < 75 {
+			t.Errorf("of resource %d it gets %d %%", r, steps)
+		}
+	}
+	if got := pendingWriteBytes(memory); got != 96<<20 {
+		t.Errorf("writes have %d bytes", got)
 	}
 }
 

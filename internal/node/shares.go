@@ -26,13 +26,11 @@ func (n *Node) Ledger() *admission.Ledger { return n.ledger }
 func (r *resources) newLedger() *admission.Ledger {
 	l := admission.NewLedger(admission.Config{
 		RequestTimeout: r.cfg.RequestTimeout, Now: time.Now, Log: r.log,
+		MemoryBytes: r.cfg.MemoryBytes, Budget: budgetOf(r.cfg.MemoryBytes),
 		BurstBytes: pendingWriteBytes(r.cfg.MemoryBytes),
 		Waited:     func(ctx context.Context, since time.Time) { meter.From(ctx).AddWait(since) },
 	})
-	for resource, divisor := range ledgerDivisors {
-		l.SetSize(resource, shareOf(r.cfg.MemoryBytes, divisor, l.Size(resource)))
-	}
-	l.SetSize(admission.Watches, int64(watchBounds(r.cfg.MemoryBytes).WatchesMax))
+	sizeLedger(l, r.cfg.MemoryBytes)
 	return l
 }
 
