@@ -6,6 +6,7 @@ import (
 	"fmt"
 	random "math/rand/v2"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -21,19 +22,24 @@ type behavior struct {
 	clients int
 	// limits are flags of miruvor tenant set.
 	limits string
-	// hasData gives the tenant values from 100 B to 1 MB, which keep changing.
-	hasData bool
+	// prepare, unless nil, runs once beside the clients.
+	prepare func(ctx context.Context, c *client)
 	// run is one life of a client. What it leaves open stays so until ctx ends.
 	run func(ctx context.Context, c *client)
 }
 
 var behaviors = []behavior{
-	{tenant: "watchers", clients: 300, hasData: true, run: watchAndStall},
-	{tenant: "listers", clients: 50, hasData: true, run: listAndStall},
+	{tenant: "watchers", clients: 300, prepare: changeData, run: watchAndStall},
+	{tenant: "listers", clients: 50, prepare: changeData, run: listAndStall},
 	{tenant: "passwords", clients: 300, run: retryOldPassword},
 	{tenant: "connections", clients: 300, limits: "--connections 10", run: signInAndIdle},
 	{tenant: "leases", clients: 2, limits: "--quota 200KiB", run: leakLeases},
 	{tenant: "flood", clients: 1, run: floodInBursts},
+	{tenant: "lists", clients: 16, prepare: putBulk, run: listBulk},
+	{tenant: "transactions", clients: 16, run: transact},
+	{tenant: "puts", clients: 60, run: putInBursts},
+	{tenant: "deletes", clients: 12, prepare: putAndDeleteBulk, run: watchDeletes},
+	{tenant: "idlers", clients: 300, run: sendOnceAndIdle},
 }
 
 const (
@@ -44,6 +50,7 @@ const (
 
 type client struct {
 	*grpc.ClientConn
+	http                   *http.Transport
 	address, tenant, token string
 }
 
@@ -53,25 +60,37 @@ func value(bytes int) string {
 	return string(b)
 }
 
-func (s *soak) startBad(ctx context.Context, b behavior) error {
-	owner, err := s.connect(ctx, b.tenant)
-	if err != nil {
-		return err
+// signIn returns a token of a tenant's user.
+func (s *soak) signIn(ctx context.Context, tenant string) (string, error) {
+	c := client{address: s.cluster.Endpoints[0]}
+	defer c.dial()()
+	signed, err := pb.NewAuthClient(c).Authenticate(ctx,
+		&pb.AuthenticateRequest{Name: tenant, Password: tenant})
+	return signed.GetToken(), err
+}
+
+// changeData gives a tenant values from 100 B to 1 MB, which keep changing.
+func changeData(ctx context.Context, c *client) {
+	sizes := []int{100, 1000, 10_000, 100_000, 1_000_000}
+	for i := 0; i < keys || pause(ctx, time.Second/2); i++ {
+		c.call(ctx, pb.KV_Put_FullMethodName, &pb.PutRequest{
+			Key: fmt.Append(nil, "k/", i%keys), Value: []byte(value(sizes[i%len(sizes)])),
+		})
 	}
-	signed, err := owner.Authenticate(ctx, b.tenant, b.tenant)
-	if err != nil {
-		return err
+}
+
+func (s *soak) startBad(ctx context.Context, b behavior, token string) {
+	if b.prepare != nil {
+		c := client{address: s.cluster.Endpoints[0], tenant: b.tenant, token: token}
+		s.clients.Go(func() {
+			defer c.dial()()
+			b.prepare(ctx, &c)
+		})
 	}
-	s.clients.Go(func() {
-		sizes := []int{100, 1000, 10_000, 100_000, 1_000_000}
-		for i := 0; b.hasData && (i < keys || pause(ctx, time.Second/2)); i++ {
-			_, _ = owner.Put(ctx, fmt.Sprint("k/", i%keys), value(sizes[i%len(sizes)]))
-		}
-	})
 	for i := range b.clients * s.scale {
 		c := client{
 			address: s.cluster.Endpoints[[...]int{0, 1, 0, 2}[i%4]], tenant: b.tenant,
-			token: signed.Token,
+			token: token,
 		}
 		s.clients.Go(func() {
 			for pause(ctx, random.N(5*time.Second)) {
@@ -79,17 +98,25 @@ func (s *soak) startBad(ctx context.Context, b behavior) error {
 			}
 		})
 	}
-	return nil
 }
 
-func (c *client) live(ctx context.Context, b behavior) {
+// dial gives the client new connections, until hangUp.
+func (c *client) dial() (hangUp func()) {
 	var err error
 	c.ClientConn, err = grpc.NewClient(c.address, grpc.WithStaticStreamWindowSize(64<<10),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		panic(err) // it checks only the options
 	}
-	defer c.Close()
+	c.http = new(http.Transport)
+	return func() {
+		_ = c.Close()
+		c.http.CloseIdleConnections()
+	}
+}
+
+func (c *client) live(ctx context.Context, b behavior) {
+	defer c.dial()()
 	ctx, cancel := context.WithCancel(ctx) // a deadline would tell the server when to give up
 	defer time.AfterFunc(lifeMin+random.N(2*lifeMin), cancel).Stop()
 	defer cancel()
@@ -121,12 +148,10 @@ func (c *client) askHTTP(ctx context.Context, request, body string) {
 func watchAndStall(ctx context.Context, c *client) {
 	now, _ := pb.NewKVClient(c).Range(c.signed(ctx), &pb.RangeRequest{Key: []byte("none")})
 	for range 10 {
-		c.ask(ctx, pb.Watch_Watch_FullMethodName, true, &pb.WatchRequest{
-			RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{
-				Key: []byte("k/"), RangeEnd: []byte("k0"),
-				StartRevision: max(now.GetHeader().GetRevision()-random.Int64N(keys), 1),
-			}},
-		})
+		c.ask(ctx, pb.Watch_Watch_FullMethodName, true, watchOf(&pb.WatchCreateRequest{
+			Key: []byte("k/"), RangeEnd: []byte("k0"),
+			StartRevision: max(now.GetHeader().GetRevision()-random.Int64N(keys), 1),
+		}))
 	}
 	c.askHTTP(ctx, "GET /v1/watch?prefix=k/", "")
 }

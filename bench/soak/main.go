@@ -2,11 +2,11 @@
 //
 //	cd bench && go run ./soak
 //
-// Each node is sized for 1 GiB. Each kind of bad client has a tenant (clients.go), and half of them
-// go to the first node. The other two are killed in turns. Compactions and backups run by schedule.
-// The run fails if
+// Each node runs in a memory cgroup (memory.go). Each kind of bad client has a tenant (clients.go,
+// greedy.go), and half of them go to the first node. The other two are killed in turns. Compactions
+// and backups run by schedule. The run fails if
 //
-//   - a node passes 1 GiB, or ends by itself;
+//   - the kernel kills a node, or one ends by itself;
 //   - a well-behaved tenant loses a lease or an event, or can't write;
 //   - memory, goroutines, files or disk space of the first node still grow in the last third.
 package main
@@ -34,13 +34,13 @@ type soak struct {
 	length      time.Duration
 	scale       int
 	binary, dir string
+	system      limited
 	cluster     *cluster.Cluster
 	clients     sync.WaitGroup
 }
 
 const (
-	nodes     = 3
-	memoryMax = 1 << 30
+	nodes = 3
 	// A node is killed every killInterval, and is down for one sampleInterval.
 	killInterval   = 40 * time.Second
 	sampleInterval = 2 * time.Second
@@ -52,31 +52,29 @@ func run(ctx context.Context, args []string) (err error) {
 	flags.DurationVar(&s.length, "length", time.Hour, "time under load, at least a minute")
 	flags.IntVar(&s.scale, "scale", 1, "multiplies the numbers of bad clients")
 	flags.StringVar(&s.binary, "miruvor", "", "the program; by default it is built")
+	limitMiB := flags.Int64("memory", 0,
+		"the limit of each node in MiB; by default 256, or 1024 where no cgroups can be made")
+	parent := flags.String("cgroup", "", "the directory in which to make cgroups; by default its own")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if s.length < time.Minute || s.scale < 1 {
-		return errors.New("-length must be at least 1m, and -scale at least 1")
+	if s.length < time.Minute || s.scale < 1 || *limitMiB < 0 {
+		return errors.New("-length must be at least 1m, -scale at least 1, and -memory positive")
 	}
+	if err := s.system.confine(*parent, *limitMiB); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.system.remove()) }()
 	if s.dir, err = os.MkdirTemp("", "miruvor-soak-"); err != nil {
 		return err
 	}
 	if err = s.start(); err == nil {
 		err = errors.Join(s.load(ctx), s.cluster.Stop())
 	}
-	if err != nil {
+	if err = errors.Join(s.system.checkKills(), err); err != nil {
 		return fmt.Errorf("%w\nthe data and the logs are in %s", err, s.dir)
 	}
 	return os.RemoveAll(s.dir)
-}
-
-// sized gives each node what it would take of a container with memoryMax.
-type sized struct{ cluster.Miruvor }
-
-func (s sized) Command(m cluster.Member, all []cluster.Member) *exec.Cmd {
-	cmd := s.Miruvor.Command(m, all)
-	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMEMLIMIT=", memoryMax*3/4))
-	return cmd
 }
 
 func (s *soak) start() (err error) {
@@ -88,10 +86,11 @@ func (s *soak) start() (err error) {
 	if err := os.Mkdir(filepath.Join(s.dir, "backups"), 0o700); err != nil {
 		return err
 	}
-	s.cluster, err = cluster.Start(sized{cluster.Miruvor{Binary: s.binary, Flags: []string{
+	s.system.Miruvor = cluster.Miruvor{Binary: s.binary, Flags: []string{
 		"--auto-compaction-retention=20s", "--backup-to=" + filepath.Join(s.dir, "backups"),
 		"--backup-every=1m", "--backup-keep=3m",
-	}}}, s.dir, nodes)
+	}}
+	s.cluster, err = cluster.Start(&s.system, s.dir, nodes)
 	return err
 }
 
@@ -132,14 +131,20 @@ func (s *soak) load(ctx context.Context) error {
 	defer s.clients.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	s.clients.Go(func() { s.system.watchPeak(ctx) })
 	quiet, err := s.startQuiet(ctx)
 	if err != nil {
 		return err
 	}
-	for _, b := range behaviors {
-		if err := s.startBad(ctx, b); err != nil {
+	// All sign in first, or they would wait behind the wrong passwords.
+	tokens := make([]string, len(behaviors))
+	for i, b := range behaviors {
+		if tokens[i], err = s.signIn(ctx, b.tenant); err != nil {
 			return fmt.Errorf("%s: %w", b.tenant, err)
 		}
+	}
+	for i, b := range behaviors {
+		s.startBad(ctx, b, tokens[i])
 	}
 	samples, err := s.observe(ctx, quiet)
 	if err != nil {

@@ -36,16 +36,13 @@ type sample map[string]float64
 // observe takes samples and kills nodes, until the time is up, a node has too much memory, or a
 // lease is lost.
 func (s *soak) observe(ctx context.Context, q *quiet) (samples []sample, _ error) {
-	var peak int64
+	defer func() { fmt.Printf("no node was seen with over %d MiB\n", s.system.peakBytes.Load()>>20) }()
 	for began, kills := time.Now(), 0; time.Since(began) < s.length; {
 		last, err := s.sample(ctx)
-		resident, failed := s.cluster.PeakResident()
-		if err = errors.Join(err, failed, q.checkLeases()); err != nil {
+		if err = errors.Join(err, s.system.check(s.cluster), q.checkLeases()); err != nil {
 			return nil, fmt.Errorf("after %v: %w", time.Since(began), err)
 		}
-		if samples, peak = append(samples, last), max(peak, resident); peak > memoryMax {
-			return nil, fmt.Errorf("after %v a node has had %d MiB", time.Since(began), peak>>20)
-		}
+		samples = append(samples, last)
 		if int((time.Since(began)+killInterval/2)/killInterval) == kills {
 			pause(ctx, sampleInterval)
 			continue
@@ -58,7 +55,6 @@ func (s *soak) observe(ctx context.Context, q *quiet) (samples []sample, _ error
 			return nil, err
 		}
 	}
-	fmt.Printf("no node has had more than %d MiB\n", peak>>20)
 	return samples, nil
 }
 
