@@ -33,6 +33,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/net/rawtcp"
 )
 
 // Limits for connections whose protocol is not known yet.
@@ -207,7 +209,7 @@ func (m *Mux) startDecision(conn net.Conn, tlsOptions *TLS) {
 	}
 	m.running.Go(func() {
 		LimitUnsent(conn)
-		to, whole, err := m.decide(conn, tlsOptions)
+		to, whole, err := m.decide(rawtcp.Wrap(conn), tlsOptions)
 		m.reportClientError(conn, err)
 		switch m.finishDecision(element, whole, err) {
 		case acceptConn:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/rawtcp"
 	"github.com/miruvor/miruvor/internal/sched"
 )
 
@@ -30,8 +31,8 @@ var (
 // conn is a framed connection with keepalives. One goroutine reads; any may write. The
 // first failure closes it.
 type conn struct {
-	// socket is the network connection. raw is the same or, after startTLS, TLS on top
-	// of it; in reads from raw.
+	// socket is the network connection. raw reads and writes it, with TLS after startTLS; in
+	// reads from raw.
 	socket net.Conn
 	raw    net.Conn
 	in     *bufio.Reader
@@ -66,9 +67,10 @@ type conn struct {
 
 const noStep = -1
 
-func newConn(raw net.Conn, o *Options) *conn {
+func newConn(socket net.Conn, o *Options) *conn {
+	raw := rawtcp.Wrap(socket)
 	c := &conn{
-		socket: raw, raw: raw, timing: o.Timing, frameMax: o.Limits.FrameBytesMax,
+		socket: socket, raw: raw, timing: o.Timing, frameMax: o.Limits.FrameBytesMax,
 		counters: new(counters), writeLock: make(chan struct{}, 1), done: make(chan struct{}),
 		madeAt: time.Now(),
 	}

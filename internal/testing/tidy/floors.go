@@ -103,7 +103,8 @@ var floors = map[string]int{
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
 	"internal/testing/virtual":   1,  // virtual time, and a network in memory
 	"internal/testing/processes": 0,  // processes of tests
-	"internal/net/portmux":       0,  // protocols that share a port
+	"internal/net/rawtcp":        0,  // sockets without the scheduler
+	"internal/net/portmux":       1,  // protocols that share a port
 	"internal/net/certs":         1,  // certificates, and TLS by them
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
