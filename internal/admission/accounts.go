@@ -83,19 +83,19 @@ func (l *Ledger) Of(name string) *Account {
 	return a
 }
 
-type accountKey struct{}
-
 // WithAccount returns a context for the calls of an account. With nil they remain a guest's.
 func WithAccount(ctx context.Context, a *Account) context.Context {
 	if a == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, accountKey{}, a)
+	e := kv.Enclose(ctx)
+	e.Account = a
+	return &e
 }
 
 // AccountOf returns the account of a call, or nil.
 func AccountOf(ctx context.Context) *Account {
-	a, _ := ctx.Value(accountKey{}).(*Account)
+	a, _ := kv.EnvelopeOf(ctx).Account.(*Account)
 	return a
 }
 

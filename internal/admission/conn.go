@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Socket is what the ledger needs of a client's connection.
@@ -142,20 +144,20 @@ func (c *Conn) leave() {
 	c.slots = nil
 }
 
-type connKey struct{}
-
 // WithConn returns a context for the calls of a connection, which may be nil. They are its guest's
 // unless WithAccount follows.
 func WithConn(ctx context.Context, c *Conn) context.Context {
 	if c == nil {
 		return ctx
 	}
-	return WithAccount(context.WithValue(ctx, connKey{}, c), c.guest)
+	e := kv.Enclose(ctx)
+	e.Conn = c
+	return WithAccount(&e, c.guest)
 }
 
 // ConnOf returns the connection of a call, or nil.
 func ConnOf(ctx context.Context) *Conn {
-	c, _ := ctx.Value(connKey{}).(*Conn)
+	c, _ := kv.EnvelopeOf(ctx).Conn.(*Conn)
 	return c
 }
 

@@ -22,18 +22,19 @@ func KindOf(r *kv.RangeRequest) Kind {
 	return List
 }
 
-// waitKey is the key of a bool, which says whether later pages wait too.
-type waitKey struct{}
-
 // ForList returns a context in which a list waits for a full shard, and is not refused. Only the
 // first page does, because the read holds memory from then on.
 func ForList(ctx context.Context) context.Context {
-	return context.WithValue(ctx, waitKey{}, false)
+	e := kv.Enclose(ctx)
+	e.ListWaits, e.PagesWait = true, false
+	return &e
 }
 
 // ForStream is ForList for a streamed range, of which every page waits.
 func ForStream(ctx context.Context) context.Context {
-	return context.WithValue(ctx, waitKey{}, true)
+	e := kv.Enclose(ctx)
+	e.PagesWait = true
+	return &e
 }
 
 // Waits reports whether a range waits for a full shard.
@@ -41,6 +42,6 @@ func Waits(ctx context.Context, r *kv.RangeRequest) bool {
 	if r.IsPoint() {
 		return false
 	}
-	isStream, isSet := ctx.Value(waitKey{}).(bool)
-	return isStream || isSet && KindOf(r) == List && !kv.IsContinuation(ctx)
+	e := kv.EnvelopeOf(ctx)
+	return e.PagesWait || e.ListWaits && KindOf(r) == List && !kv.IsContinuation(ctx)
 }

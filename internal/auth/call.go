@@ -17,7 +17,7 @@ type call struct {
 	*auditEntry
 	keeper   *Keeper
 	ctx      context.Context
-	from     origin
+	from     *kv.Origin
 	measured meter.Call
 	usage    meter.Usage
 }
@@ -25,7 +25,7 @@ type call struct {
 // audit begins a call, and returns the context for the guard. The caller must call end.
 func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call) {
 	from := originOf(ctx)
-	if from.isNode {
+	if from.IsNode {
 		return ctx, call{}
 	}
 	c := call{auditEntry: k.newAuditEntry(name), keeper: k, ctx: ctx, from: from}
@@ -37,10 +37,10 @@ func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call)
 // caller returns who has called. Without authentication the user is the name in the client
 // certificate.
 func (c *call) caller() meter.Caller {
-	by := meter.Caller{Address: c.from.address}
+	by := meter.Caller{Address: c.from.Address}
 	by.User, by.Tenant = c.measured.User()
 	if by.User == "" && c.keeper.Open() {
-		by.User = c.from.commonName
+		by.User = c.from.CommonName
 	}
 	return by
 }

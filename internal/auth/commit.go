@@ -34,7 +34,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		}
 		// Tenants that were restored without users can't be read until authentication is enabled.
 		needsUsers := !v.tables.Enabled && len(v.tables.Tenants) > 0
-		if k.policy.ReadOnly && !needsUsers && !originOf(ctx).isNode {
+		if k.policy.ReadOnly && !needsUsers && !originOf(ctx).IsNode {
 			return Tables{}, kv.ErrReadOnly
 		}
 		repeated = k.repeatedIn(c) // first, since c may keep the results of its last call

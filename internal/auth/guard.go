@@ -78,7 +78,7 @@ func inTenant[T any](
 		if err != nil {
 			return err
 		}
-		if !g.Open() && !originOf(ctx).isNode {
+		if !g.Open() && !originOf(ctx).IsNode {
 			routed = kv.WithRoute(ctx, v.mapVersion())
 		}
 		result, err = run(routed, store)

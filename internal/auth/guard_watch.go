@@ -148,7 +148,7 @@ func (w *guardedWatches) Close() {
 
 // recheck ends the stream if a watch is not allowed any more.
 func (w *guardedWatches) recheck(v *view) {
-	if !v.tables.Enabled || originOf(w.caller).isNode {
+	if !v.tables.Enabled || originOf(w.caller).IsNode {
 		return
 	}
 	w.mu.Lock()

@@ -363,7 +363,7 @@ func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
 func (k *Keeper) check(
 	ctx context.Context, stale bool, allowed func(*User, *rights) error,
 ) error {
-	if originOf(ctx).isNode {
+	if originOf(ctx).IsNode {
 		return nil
 	}
 	fetches := k.fetches.Load()

@@ -168,7 +168,7 @@ func (k *Keeper) tryAdmit(
 	if t != nil || err != nil {
 		return t, err
 	}
-	if !k.mayLeaveDefault(ctx) || originOf(ctx).isNode {
+	if !k.mayLeaveDefault(ctx) || originOf(ctx).IsNode {
 		return cmp.Or(sessionOf(ctx).tenant(), defaultTenant), nil
 	}
 	if k.HasTenants() {

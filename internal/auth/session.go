@@ -44,16 +44,20 @@ type session struct {
 	tokenAccepted atomic.Bool
 }
 
-type sessionKey struct{}
-
 // NewContext returns the context for one request or stream of a caller.
 func NewContext(ctx context.Context, c Credentials) context.Context {
-	return context.WithValue(ctx, sessionKey{}, &session{Credentials: c})
+	return withSession(ctx, &session{Credentials: c})
+}
+
+func withSession(ctx context.Context, s *session) context.Context {
+	e := kv.Enclose(ctx)
+	e.Session = s
+	return &e
 }
 
 // sessionOf returns nil if ctx has no credentials. The methods accept that.
 func sessionOf(ctx context.Context) *session {
-	s, _ := ctx.Value(sessionKey{}).(*session)
+	s, _ := kv.EnvelopeOf(ctx).Session.(*session)
 	return s
 }
 
@@ -142,7 +146,7 @@ func StandingIn(ctx context.Context, node kv.Standing) kv.Standing {
 // fork returns the context for another request of the same caller.
 func fork(ctx context.Context) context.Context {
 	s := sessionOf(ctx)
-	return context.WithValue(ctx, sessionKey{}, &session{Credentials: s.credentials(), parent: s})
+	return withSession(ctx, &session{Credentials: s.credentials(), parent: s})
 }
 
 // root returns the session that the client has begun.

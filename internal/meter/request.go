@@ -39,35 +39,29 @@ type Request struct {
 	Timing stopwatch.Timing
 	Took   time.Duration
 
-	meter *Meter
-	mu    sync.Mutex
+	// envelope is the Context, in the same allocation.
+	envelope kv.Envelope
+	meter    *Meter
+	mu       sync.Mutex
 	// served is the time until the first call has ended, and that in later ones.
 	began, served time.Duration
 	ended         bool
 	failure       error
 }
 
-type requestKey struct{}
-
-// Value implements context.Context.
-func (r *Request) Value(key any) any {
-	if _, ok := key.(requestKey); ok {
-		return r
-	}
-	return r.Context.Value(key)
-}
-
 // From returns the request in ctx. Without one it returns nil, which ignores AddTiming, AddWait
 // and SetUser.
 func From(ctx context.Context) *Request {
-	r, _ := ctx.Value(requestKey{}).(*Request)
+	r, _ := kv.EnvelopeOf(ctx).Measurement.(*Request)
 	return r
 }
 
 // Begin begins a request. The caller uses it as the context of its calls, and calls End once the
 // response is sent.
 func (m *Meter) Begin(ctx context.Context, method string) *Request {
-	return &Request{Context: ctx, Method: method, meter: m, began: m.now()}
+	r := &Request{envelope: kv.Enclose(ctx), Method: method, meter: m, began: m.now()}
+	r.Context, r.envelope.Measurement = &r.envelope, r
+	return r
 }
 
 // Age returns the time since Begin.
