@@ -36,7 +36,7 @@ type Policy struct {
 	// same node gets a second try before the client moves on.
 	Queued bool
 	// Timeout is how long to wait for a response before resending. It doubles with each
-	// try, up to TimeoutMax. Zero or Once disables it.
+	// try that gets no answer, up to TimeoutMax. Zero or Once disables it.
 	Timeout, TimeoutMax timing.Timeout
 	// Lifetime is the time from Do until the call ends with CodeTimeout; 0 means never.
 	Lifetime timing.Timeout
@@ -46,15 +46,6 @@ type Policy struct {
 	// that the leader answers after all earlier requests. After Timeout the client keeps
 	// sending it, and ends the call with CodeTimeout only if the probe is answered first.
 	Probe *wire.Request
-}
-
-// timeout returns the timeout of a try, counted from 1.
-func (p *Policy) timeout(try int) timing.Timeout {
-	t := p.Timeout
-	for ; try > 1 && t < p.TimeoutMax; try-- {
-		t = min(2*t, p.TimeoutMax)
-	}
-	return t
 }
 
 // Call is one request to a shard. The owner sets the exported fields, and must not
@@ -114,6 +105,16 @@ const (
 
 // probing reports whether the tries send Policy.Probe.
 func (c *Call) probing() bool { return c.Policy.Probe != nil && len(c.unanswered) > 0 }
+
+// timeout returns that of the current try. A try that was refused, as in an election, does not
+// show that the request takes long.
+func (c *Call) timeout() timing.Timeout {
+	t := c.Policy.Timeout
+	for n := len(c.unanswered); n > 0 && t < c.Policy.TimeoutMax; n-- {
+		t = min(2*t, c.Policy.TimeoutMax)
+	}
+	return t
+}
 
 // endsOnFailure reports whether a try that fails is the last.
 func (c *Call) endsOnFailure() bool { return c.Policy.OneTry && !c.probing() }

@@ -114,7 +114,7 @@ func (c *Client) send(now wire.Instant, call *Call) {
 		call.enter(wire.StageNetwork)
 	}
 	call.state, call.dueAt = asked, 0
-	if t := call.Policy.timeout(call.tries); t != 0 && !call.Policy.Once {
+	if t := call.timeout(); t != 0 && !call.Policy.Once {
 		call.dueAt = now + c.cfg.Timers.Of(t)
 	}
 	req := call.Request
@@ -340,7 +340,7 @@ func (c *Client) Tick(now wire.Instant) {
 	c.soonAt = 0
 	for _, call := range c.calls {
 		if call.state == asked && call.dueAt != 0 { // the timers may have become shorter
-			call.dueAt = min(call.dueAt, now+c.cfg.Timers.Of(call.Policy.timeout(call.tries)))
+			call.dueAt = min(call.dueAt, now+c.cfg.Timers.Of(call.timeout()))
 		}
 		switch life := call.Policy.Lifetime; {
 		case call.state == idle:

@@ -83,7 +83,7 @@ const (
 	retryMin = shardrpc.RetryMin
 	retryMax = shardrpc.RetryMax
 	// readTimeout is how long a read waits for an answer before it is sent again. For
-	// a read of keys, it doubles with each try, up to readTimeoutMax.
+	// a read of keys, it doubles with each unanswered try, up to readTimeoutMax.
 	readTimeout    = timing.Commit
 	readTimeoutMax = 8 * readTimeout
 	// oracleTimeout is the same for requests to the oracle.
