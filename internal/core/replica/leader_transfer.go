@@ -142,7 +142,15 @@ func (m *Members) prolongTransfer(now wire.Instant) {
 		return
 	}
 	t.left--
-	m.raft.TransferLeader(uint64(t.to))
+	m.askRaftToTransfer(t.to)
+}
+
+// askRaftToTransfer does nothing if Raft has stepped down, which role shows only after the next
+// Ready. As a follower, Raft would forward the request, and no node accepts that message.
+func (m *Members) askRaftToTransfer(to kv.ReplicaID) {
+	if status := m.raft.BasicStatus(); status.Lead == status.ID {
+		m.raft.TransferLeader(uint64(to))
+	}
 }
 
 // retryElections is the pause after a transfer that has failed, in election timeouts. Writes wait

@@ -311,7 +311,7 @@ func (m *Members) transfer(to placement.Replica) {
 	m.leaderLease.disabled = true
 	m.log.Info("offers leadership", "to", to.Node, "term", m.role.term)
 	m.lastTransfer = lastTransfer{to: to.ID, left: prolongsMax}
-	m.raft.TransferLeader(uint64(to.ID))
+	m.askRaftToTransfer(to.ID)
 }
 
 // Handover transfers the leadership to the best other voter, before this node stops.
