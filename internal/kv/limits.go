@@ -83,43 +83,53 @@ func (l Limits) CheckWatch(req *WatchRequest) error {
 	return l.checkBounds(req.Range)
 }
 
-// CheckTxn refuses a transaction that breaks a rule or a limit, whatever the state of
-// the store, with ErrInvalid, ErrTooLarge, ErrTooManyOps, ErrDuplicateKey, and as in
-// etcd ErrKeyNotFound for an operation without a request. It checks both branches and
-// nested transactions.
+// Shape describes a transaction, with both branches and all nested transactions.
+type Shape struct {
+	// Bytes is its Size. Ops counts its compares and operations.
+	Bytes, Ops int
+	// Writes is set if it may put or delete.
+	Writes bool
+	// PutKeyBytes and PutValueBytes are the longest key and the longest value that it may put.
+	PutKeyBytes, PutValueBytes int
+	// pointEndBytes is the part of Bytes that ends ranges of one key, which clients don't send.
+	pointEndBytes int
+}
+
+// CheckTxn is ShapeOf for a caller that needs only the error.
 func (l Limits) CheckTxn(req *TxnRequest) error {
-	if err := l.checkTxn(req, l.OpsMax, 1); err != nil {
-		return err
-	}
-	if size := req.Size(); size > l.RequestBytesMax && size > l.RequestBytesMax+l.allowance(req) {
-		return fmt.Errorf("%w: keys and values are %d bytes, the limit is %d",
-			ErrTooLarge, size, l.RequestBytesMax)
-	}
-	return req.CheckDuplicates()
+	_, err := l.ShapeOf(req)
+	return err
 }
 
-// allowance returns by how much req may exceed RequestBytesMax, so that any key that can be put can
-// be deleted, and can begin a page. Clients don't send the end of a range of one key.
-func (l Limits) allowance(req *TxnRequest) (size int) {
-	if req.eachOp(func(op *Op) bool { return op.Put == nil && op.Delete == nil }) {
-		size = l.KeyBytesMax
+// ShapeOf checks and measures a transaction in one walk. It refuses one that breaks a rule or a
+// limit, whatever the state of the store, with ErrInvalid, ErrTooLarge, ErrTooManyOps,
+// ErrDuplicateKey, and as in etcd ErrKeyNotFound for an operation without a request.
+func (l Limits) ShapeOf(req *TxnRequest) (s Shape, _ error) {
+	if err := l.checkTxn(req, &s, l.OpsMax, 1); err != nil {
+		return s, err
 	}
-	for op := range req.Ops() {
-		switch {
-		case op.Range != nil && op.Range.IsPoint():
-			size += len(op.Range.End)
-		case op.Delete != nil && op.Delete.IsPoint():
-			size += len(op.Delete.End)
-		}
+	// Any key that can be put can also be deleted, and can begin a page.
+	bytesMax := l.RequestBytesMax + s.pointEndBytes
+	if !s.Writes {
+		bytesMax += l.KeyBytesMax
 	}
-	return size
+	if s.Bytes > bytesMax {
+		return s, fmt.Errorf("%w: keys and values are %d bytes, the limit is %d",
+			ErrTooLarge, s.Bytes, l.RequestBytesMax)
+	}
+	return s, req.CheckDuplicates()
 }
 
-// PutsLongKey reports whether req may put a key of over ShortKeyBytes.
-func (req *TxnRequest) PutsLongKey() bool {
-	return !req.eachOp(func(op *Op) bool {
-		return op.Put == nil || len(op.Put.Key) <= ShortKeyBytes
-	})
+func (s *Shape) addRange(r Range) {
+	if s.Bytes += len(r.Start) + len(r.End); r.IsPoint() {
+		s.pointEndBytes += len(r.End)
+	}
+}
+
+func (s *Shape) addPut(put *PutRequest) {
+	s.Bytes, s.Writes = s.Bytes+len(put.Key)+len(put.Value), true
+	s.PutKeyBytes = max(s.PutKeyBytes, len(put.Key))
+	s.PutValueBytes = max(s.PutValueBytes, len(put.Value))
 }
 
 // ShortRequestBytes is the size up to which admission control exempts a request from its
@@ -154,7 +164,7 @@ func opsSize(ops []Op) int {
 	return size
 }
 
-func (l Limits) checkTxn(req *TxnRequest, opsMax, depth int) error {
+func (l Limits) checkTxn(req *TxnRequest, s *Shape, opsMax, depth int) error {
 	if depth > TxnDepthMax {
 		return Invalid("transactions are nested deeper than %d", TxnDepthMax)
 	}
@@ -163,14 +173,17 @@ func (l Limits) checkTxn(req *TxnRequest, opsMax, depth int) error {
 		return fmt.Errorf("%w: %d, the limit is %d with %d at this depth",
 			ErrTooManyOps, ops, l.OpsMax, opsMax)
 	}
+	s.Ops += len(req.Compares) + len(req.Success) + len(req.Failure)
 	for i := range req.Compares {
-		if err := l.checkCompare(&req.Compares[i]); err != nil {
+		c := &req.Compares[i]
+		if err := l.checkCompare(c); err != nil {
 			return err
 		}
+		s.Bytes += len(c.Key) + len(c.RangeEnd) + len(c.Value)
 	}
 	for _, branch := range [...][]Op{req.Success, req.Failure} {
 		for _, op := range branch {
-			if err := l.checkOp(op, opsMax-ops, depth); err != nil {
+			if err := l.checkOp(op, s, opsMax-ops, depth); err != nil {
 				return err
 			}
 		}
@@ -190,7 +203,7 @@ func (l Limits) checkCompare(c *Compare) error {
 	return l.checkKey("compare key", c.Key)
 }
 
-func (l Limits) checkOp(op Op, opsMax, depth int) error {
+func (l Limits) checkOp(op Op, s *Shape, opsMax, depth int) error {
 	set := 0
 	for _, isSet := range [...]bool{
 		op.Range != nil, op.Put != nil, op.Delete != nil, op.Txn != nil,
@@ -205,13 +218,17 @@ func (l Limits) checkOp(op Op, opsMax, depth int) error {
 	case set == 0:
 		return fmt.Errorf("%w: an operation holds no request", ErrKeyNotFound)
 	case op.Range != nil:
+		s.addRange(op.Range.Range)
 		return l.CheckRange(op.Range)
 	case op.Put != nil:
+		s.addPut(op.Put)
 		return l.checkPut(op.Put)
 	case op.Delete != nil:
+		s.Writes = true
+		s.addRange(op.Delete.Range)
 		return l.checkBounds(op.Delete.Range)
 	}
-	return l.checkTxn(op.Txn, opsMax, depth+1)
+	return l.checkTxn(op.Txn, s, opsMax, depth+1)
 }
 
 func (l Limits) checkPut(put *PutRequest) error {

@@ -151,3 +151,19 @@ func TestCheckWatch(t *testing.T) {
 		}
 	}
 }
+
+func TestShapeOf(t *testing.T) {
+	req := kv.TxnRequest{
+		Compares: []kv.Compare{{Key: []byte("c"), Value: []byte("vv")}},
+		Success:  ops(get(prefix("a")), put("key", "v")),
+		Failure:  ops(nested(ops(del(point("d"))), ops(put("k", "value")))),
+	}
+	s, err := kv.DefaultLimits.ShapeOf(&req)
+	if err != nil || s.Bytes != req.Size() || s.Ops != 6 || !s.Writes ||
+		s.PutKeyBytes != len("key") || s.PutValueBytes != len("value") {
+		t.Errorf("the shape is %+v: %v", s, err)
+	}
+	if s, _ := kv.DefaultLimits.ShapeOf(&kv.TxnRequest{Success: req.Success[:1]}); s.Writes {
+		t.Error("a range counts as a write")
+	}
+}

@@ -116,7 +116,7 @@ func (l *shardLimiters) shardSlot(shard kv.ShardID, req *worker.Request) limiter
 	case req.Range != nil:
 		return limiterSlot{limiter: at.reads, bytes: at.ranges.get(), estimate: &at.ranges}
 	case req.Txn != nil:
-		return limiterSlot{limiter: at.writes, bytes: req.Txn.Size()}
+		return limiterSlot{limiter: at.writes, bytes: req.Shape.Bytes}
 	case req.Lease != nil && req.Lease.Op == wire.LeaseGrant:
 		return limiterSlot{limiter: at.writes}
 	}

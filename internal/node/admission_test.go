@@ -166,9 +166,7 @@ func TestNodeLimiter(t *testing.T) {
 	for _, test := range []struct{ valueBytes, most int }{
 		{0, nodeRequestsMax}, {1 << 20, 64},
 	} {
-		put := worker.Request{Txn: &kv.TxnRequest{Success: []kv.Op{
-			{Put: &kv.PutRequest{Value: make([]byte, test.valueBytes)}},
-		}}}
+		put := worker.Request{Txn: &kv.TxnRequest{}, Shape: kv.Shape{Bytes: test.valueBytes}}
 		var admitted []limiterSlot
 		admit := func(shard kv.ShardID, req *worker.Request) error {
 			slot := limiters.slot(shard, req)

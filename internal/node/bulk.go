@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -15,7 +16,7 @@ const shortTxnOps = 16
 
 // admitBulk queues a bulk transaction for up to the request timeout, or half of the
 // client's time. end is as that of admission.Bulk, and nil for other transactions.
-func (s *store) admitBulk(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
+func (s *store) admitBulk(ctx context.Context, req *worker.Request) (end func(bool), err error) {
 	keys := keysOfBulk(req, s.routes())
 	if keys == 0 {
 		return nil, nil
@@ -29,11 +30,11 @@ func (s *store) admitBulk(ctx context.Context, req *kv.TxnRequest) (end func(boo
 
 // keysOfBulk returns how many keys and ranges a bulk transaction names: one that is not short, and
 // takes locks in several shards. For any other it returns 0.
-func keysOfBulk(req *kv.TxnRequest, m *placement.Map) int {
-	if len(m.Shards) == 1 || opsOf(req) <= shortTxnOps {
+func keysOfBulk(req *worker.Request, m *placement.Map) int {
+	if len(m.Shards) == 1 || req.Shape.Ops <= shortTxnOps {
 		return 0
 	}
-	reads, writes := mvcc.Footprint(req)
+	reads, writes := mvcc.Footprint(req.Txn)
 	if len(writes) == 0 {
 		return 0
 	}
@@ -42,17 +43,4 @@ func keysOfBulk(req *kv.TxnRequest, m *placement.Map) int {
 		return 0
 	}
 	return len(spans)
-}
-
-// opsOf counts the compares and operations of a transaction, and of those nested in it.
-func opsOf(req *kv.TxnRequest) int {
-	n := len(req.Compares)
-	for _, branch := range [...][]kv.Op{req.Success, req.Failure} {
-		for _, op := range branch {
-			if n++; op.Txn != nil {
-				n += opsOf(op.Txn)
-			}
-		}
-	}
-	return n
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -83,8 +82,8 @@ func workOf(req *worker.Request) admission.Work {
 		isVital := req.Lease.Op == wire.LeaseKeepAlive || req.Lease.Op == wire.LeaseRevoke
 		return admission.Work{Kind: admission.Control, Vital: isVital}
 	case req.Txn != nil:
-		w := admission.Work{Bytes: int64(req.Txn.Size()), Ops: int64(opsOf(req.Txn))}
-		if !mvcc.ReadOnly(req.Txn) {
+		w := admission.Work{Bytes: int64(req.Shape.Bytes), Ops: int64(req.Shape.Ops)}
+		if req.Shape.Writes {
 			w.Kind = admission.Write
 		}
 		return w

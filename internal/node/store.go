@@ -92,11 +92,12 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 
 // Txn implements kv.Store.
 func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	if err := s.cfg.Limits.CheckTxn(&req); err != nil {
+	shape, err := s.cfg.Limits.ShapeOf(&req)
+	if err != nil {
 		return kv.TxnResponse{}, err
 	}
 	// Long keys slow down the engine, which a tenant shares with its neighbors.
-	if s.tenant.IsTenant() && req.PutsLongKey() {
+	if s.tenant.IsTenant() && shape.PutKeyBytes > kv.ShortKeyBytes {
 		return kv.TxnResponse{}, kv.Invalid("a key is too long: a tenant's limit is %d bytes",
 			kv.ShortKeyBytes)
 	}
@@ -108,23 +109,19 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	shard := s.routes().Locate(firstKey(&req)).ID
-	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req, DirectBytes: s.directBytes(&req)})
+	call := worker.Request{Txn: &req, Shape: shape}
+	if len(s.routes().Shards) > 1 && shape.PutValueBytes >= wire.LongValueBytes {
+		call.DirectBytes = wire.LongValueBytes
+	}
+	r, err := s.doAt(ctx, shard, call)
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
-		r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Clears: true})
+		r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Shape: shape, Clears: true})
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
 	s.noteWriteOf(r.Txn)
 	return *r.Txn, nil
-}
-
-// directBytes returns worker.Request.DirectBytes.
-func (s *store) directBytes(req *kv.TxnRequest) int {
-	if len(s.routes().Shards) == 1 || !txn.HasValueOf(req, wire.LongValueBytes) {
-		return 0
-	}
-	return wire.LongValueBytes
 }
 
 // canClear reports whether a transaction can delete its ranges in parts. A coordinator can't get
@@ -212,7 +209,7 @@ func (s *store) admit(
 	ctx context.Context, shard kv.ShardID, req *worker.Request, slot *limiterSlot,
 ) (err error) {
 	if slot.turn, err = awaitTurn(ctx, shard, req); err == nil && req.Txn != nil {
-		slot.endBulk, err = s.admitBulk(ctx, req.Txn)
+		slot.endBulk, err = s.admitBulk(ctx, req)
 	}
 	if err == nil {
 		if err = slot.admitOrWait(ctx, shard, req, s.cfg.RequestTimeout); err != nil {

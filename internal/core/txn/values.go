@@ -33,8 +33,8 @@ func walkPuts(req *kv.TxnRequest, yield func(*kv.PutRequest) bool) bool {
 	return true
 }
 
-// HasValueOf reports whether a transaction may put a value of at least so many bytes.
-func HasValueOf(req *kv.TxnRequest, bytes int) bool {
+// hasValueOf reports whether a transaction may put a value of at least so many bytes.
+func hasValueOf(req *kv.TxnRequest, bytes int) bool {
 	return !walkPuts(req, func(put *kv.PutRequest) bool { return len(put.Value) < bytes })
 }
 
@@ -60,7 +60,7 @@ func WithOwnPuts(req *kv.TxnRequest) *kv.TxnRequest {
 func Deposit(
 	req *kv.TxnRequest, bytesMin int, m *placement.Map, newID func() wire.TxnID,
 ) (rest *wire.Sequence, deposits []wire.Request) {
-	if bytesMin == 0 || !HasValueOf(req, bytesMin) {
+	if bytesMin == 0 || !hasValueOf(req, bytesMin) {
 		return &wire.Sequence{Txn: *req}, nil
 	}
 	rest = &wire.Sequence{Txn: *WithOwnPuts(req)}
