@@ -54,6 +54,11 @@ func BuildEtcd(dir string) (binary string, err error) {
 	return build(dir, "etcd", ".", "./etcdserver")
 }
 
+// BuildEtcdctl makes dir/bin/etcdctl, which the module clients/etcd pins.
+func BuildEtcdctl(dir string) (binary string, err error) {
+	return build(dir, "etcdctl", "../clients/etcd", "go.etcd.io/etcd/etcdctl/v3")
+}
+
 // BuildOutside makes a program of the module bench/outside in dir/bin.
 func BuildOutside(dir, pkg string) (binary string, err error) {
 	return build(dir, filepath.Base(pkg), "outside", pkg)

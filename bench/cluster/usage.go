@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -210,16 +211,43 @@ func (c *Cluster) WatchMemory() (end func() (Memory, error)) {
 // PeakResident is the most that any one process of the cluster has held in memory, in bytes.
 func (c *Cluster) PeakResident() (peak int64, _ error) {
 	for _, p := range c.processes {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+		own, err := peakResident(p.PID())
 		if err != nil {
 			return 0, err
 		}
-		_, rest, _ := bytes.Cut(status, []byte("VmHWM:"))
-		var kib int64
-		if _, err := fmt.Sscan(string(rest), &kib); err != nil {
-			return 0, fmt.Errorf("cluster: VmHWM: %w", err)
-		}
-		peak = max(peak, kib<<10)
+		peak = max(peak, own)
 	}
 	return peak, nil
+}
+
+func peakResident(pid int) (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := bytes.Cut(status, []byte("VmHWM:"))
+	var kib int64
+	if _, err := fmt.Sscan(string(rest), &kib); err != nil {
+		return 0, fmt.Errorf("cluster: VmHWM: %w", err)
+	}
+	return kib << 10, nil
+}
+
+// RunForPeak runs a command, and returns the most memory that it held until about a millisecond
+// before its end, in bytes. The figure of wait4 would be at least that of this process.
+func RunForPeak(cmd *exec.Cmd) (peak int64, _ error) {
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	ended := make(chan error)
+	go func() { ended <- cmd.Wait() }()
+	for ticks := time.Tick(time.Millisecond); ; {
+		select {
+		case <-ticks:
+			now, _ := peakResident(cmd.Process.Pid) // it fails once the command has ended
+			peak = max(peak, now)
+		case err := <-ended:
+			return peak, err
+		}
+	}
 }

@@ -91,6 +91,9 @@ func (b *bench) rounds(ctx context.Context) error {
 					return ctx.Err()
 				}
 				sample, err := b.slice(ctx, s, &b.workloads[i])
+				if err == nil && b.workloads[i].Name == deleteRow {
+					err = errors.Join(s.fill(ctx), s.AwaitIdle(ctx, 0))
+				}
 				if err != nil {
 					return fmt.Errorf("%s of %s: %w", b.workloads[i].Name, s.title, err)
 				}
@@ -124,9 +127,13 @@ func (b *bench) progress(round int, row, system string, s report.Sample) {
 		s.PerSecond, s.P50us, s.P99us, s.ServerCPUus, s.OtherCPUs)
 }
 
-// scaled returns a workload with its clients for each node, if clusters differ in size.
+// scaled returns a workload with its clients for each node, if clusters differ in size, and with
+// an API that the system has.
 func (b *bench) scaled(w *load.Workload, s *server) *load.Workload {
 	scaled := *w
+	if w.API == load.V1 && s.isEtcd() {
+		scaled.API = load.V3
+	}
 	if len(b.options.sizes) > 0 && w.Watchers == 0 {
 		scaled.Clients *= len(s.Endpoints)
 	}
@@ -139,6 +146,7 @@ type outcome struct {
 	perSecond          float64
 	p50us, p99us       float64
 	clientCPU          time.Duration
+	clientBytes        int64 // the most that a command held
 	timeouts, failures int
 }
 
@@ -146,6 +154,9 @@ type outcome struct {
 func (b *bench) apply(ctx context.Context, s *server, w *load.Workload) (outcome, error) {
 	if row, ok := outsideRows[w.Name]; ok {
 		return b.runOutside(ctx, s, row, b.options.total(row))
+	}
+	if b.options.timesCommands() {
+		return b.runCommands(ctx, s, w.Name)
 	}
 	result, err := s.client.Run(ctx, b.scaled(w, s), b.options.measured.length)
 	if err != nil {
@@ -206,6 +217,7 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 		P99us:         result.p99us,
 		ServerCPUus:   micros(server) / count,
 		ClientCPUus:   micros(result.clientCPU) / count,
+		ClientBytes:   float64(result.clientBytes),
 		ReadBytes:     float64(after.read-before.read) / count,
 		ResidentBytes: float64(memory.Resident),
 		OwnBytes:      float64(memory.Own),

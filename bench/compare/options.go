@@ -12,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/load"
+	"github.com/miruvor/miruvor/bench/report"
 )
 
 // options are the command's flags.
@@ -25,6 +26,7 @@ type options struct {
 	sizes    []size
 	binaries map[string]string // by system; "" is built
 	flags    []string          // Miruvor's, further ones
+	etcdctl  string            // its path; "" is built
 	withTLS  bool
 	// mutualTLS implies withTLS.
 	mutualTLS   bool
@@ -98,13 +100,16 @@ func parse(args []string) (*options, error) {
 			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
 		"put, put1, hot, skewed, watched, pods, get, sget, mixed, range, page,\n"+
-		"txn, txn5, counter, compact, churn, watch, idle; by other programs:\n"+
+		"txn, txn5, txn128, counter, compact, churn, watch, idle;\n"+
+		"v3-put and v1-put go through HTTP, and so on; by the command line:\n"+
+		strings.Join(slices.Sorted(maps.Keys(commandRows)), ", ")+"; by other programs:\n"+
 		strings.Join(slices.Sorted(maps.Keys(outsideRows)), ", "))
 	seconds := f.Float64("seconds", 60, "`length` of a slice")
 	f.DurationVar(&o.measured.settle, "settle", 0,
 		"least `time` after a slice in which the servers' CPU still counts")
 	miruvor := f.String("miruvor", "", "`path` of miruvor, else it is built")
 	etcd := f.String("etcd", "", "`path` of etcd, else it is built")
+	f.StringVar(&o.etcdctl, "etcdctl", "", "`path` of etcdctl, else it is built")
 	flags := f.String("miruvor-flags", "", "further `flags` of miruvor start, parted by spaces")
 	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
 	f.Func("commits", "`commits` to build and measure as systems: HEAD,9c5eeddf", o.addCommits)
@@ -152,7 +157,8 @@ func parse(args []string) (*options, error) {
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
 	o.withTLS = o.withTLS || o.mutualTLS
-	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants(), o.checkKills(), o.checkOutside())
+	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants(), o.checkKills(),
+		o.checkOutside(), o.checkCommands())
 }
 
 // addSections takes a value of --sections.
@@ -195,7 +201,8 @@ func (o *options) check() error {
 		}
 	}
 	if !slices.ContainsFunc(o.rows, func(row string) bool {
-		return strings.HasPrefix(row, "range") || strings.HasPrefix(row, "page")
+		return !strings.HasPrefix(row, "benchmark") &&
+			(strings.Contains(row, "range") || strings.Contains(row, "page"))
 	}) {
 		o.shape.rangeKeys = 1 // so that any number of keys will do
 	}
@@ -234,7 +241,14 @@ func (o *options) workloads(s *load.Shape) ([]load.Workload, error) {
 			chosen = append(chosen, load.Workload{Name: row, Title: title})
 			continue
 		}
+		if command, ok := commandRows[row]; ok {
+			chosen = append(chosen, load.Workload{Name: row, Title: command.title, Unit: report.Command})
+			continue
+		}
 		w, err := load.Find(s, row)
+		if err == nil && w.API != "" && (o.tenants || o.killsLeader) {
+			err = errors.New("those through HTTP exclude --tenants and --kill-leader")
+		}
 		if err != nil {
 			return nil, fmt.Errorf("--rows: %w", err)
 		}

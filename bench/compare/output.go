@@ -49,6 +49,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		r.Options.Nodes, r.Options.Shards = 0, 0
 	}
 	for _, w := range workloads {
+		r.Options.OverHTTP = r.Options.OverHTTP || w.API != ""
 		r.Rows = append(r.Rows, report.Row{
 			Name:    w.Name,
 			Title:   w.Title,

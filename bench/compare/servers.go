@@ -20,6 +20,13 @@ type server struct {
 	*cluster.Cluster
 	title  string
 	client client
+	// command is the path of its command line.
+	command string
+}
+
+func (s *server) isEtcd() bool {
+	_, is := s.System.(cluster.Etcd)
+	return is
 }
 
 // client is a load.Client, or a script in tests.
@@ -45,6 +52,9 @@ func startServer(ctx context.Context, o subject, s *load.Shape) (*server, error)
 		return nil, err
 	}
 	server := &server{Cluster: c, title: o.title}
+	if server.command, err = o.commandOf(system); err != nil {
+		return server, err
+	}
 	var users []load.User
 	if v, ok := system.(cluster.Miruvor); ok && o.tenants {
 		if users, err = createTenants(ctx, v.Binary, c.Endpoints[0], o.shards); err != nil {

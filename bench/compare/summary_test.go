@@ -25,11 +25,11 @@ func TestOutputsOfPrograms(t *testing.T) {
 		want              outcome
 		err               string
 	}{
-		{"one summary", "benchmark-put", one, outcome{200, 1500.5, 500, 250_000, 0, 0, 0}, ""},
-		{"two", "benchmark-txn-mixed", mixed, outcome{200, 50, 500_000, 2e6, 0, 0, 0}, ""},
-		{"events", "benchmark-watch-latency", watch, outcome{2e4, 9000, 125e3, 5e5, 0, 0, 0}, ""},
-		{"early events", "benchmark-watch-latency", early, outcome{2e4, 9000, 0, 5e5, 0, 0, 0}, ""},
-		{"all kinds", "ycsb-a", ycsb, outcome{200, 2000.5, 700, 4000, 0, 0, 0}, ""},
+		{"one summary", "benchmark-put", one, outcome{200, 1500.5, 500, 250_000, 0, 0, 0, 0}, ""},
+		{"two", "benchmark-txn-mixed", mixed, outcome{200, 50, 500_000, 2e6, 0, 0, 0, 0}, ""},
+		{"events", "benchmark-watch-latency", watch, outcome{2e4, 9000, 125e3, 5e5, 0, 0, 0, 0}, ""},
+		{"early", "benchmark-watch-latency", early, outcome{2e4, 9000, 0, 5e5, 0, 0, 0, 0}, ""},
+		{"all kinds", "ycsb-a", ycsb, outcome{200, 2000.5, 700, 4000, 0, 0, 0, 0}, ""},
 		{"no events", "benchmark-watch-latency", one, outcome{}, "counts 0"},
 		{"nothing", "benchmark-put", "", outcome{}, "counts 0"},
 		{"nothing", "ycsb-a", "", outcome{}, "counts 0"},

@@ -3,18 +3,24 @@ package load
 import (
 	"context"
 	"errors"
+	"math"
+	"net/http"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
 
-// Client puts load on one cluster, with etcd's client library.
+// Client puts load on one cluster, with etcd's client library or over HTTP.
 type Client struct {
 	shape   *Shape
 	clients []*clientv3.Client
 	// users is their number. Client i signs in as user i modulo that.
 	users int
+	// web has a connection for each client of an API, to one of urls.
+	web  *http.Transport
+	urls []string
 }
 
 // User is the user of a tenant.
@@ -27,6 +33,15 @@ func NewClient(endpoints []string, perEndpoint int, shape *Shape, users ...User)
 		users = []User{{}}
 	}
 	c := &Client{shape: shape, users: len(users)}
+	c.web = &http.Transport{
+		TLSClientConfig: shape.TLS.Clone(), MaxIdleConnsPerHost: math.MaxInt, DisableCompression: true,
+	}
+	for _, endpoint := range endpoints {
+		if !strings.Contains(endpoint, "://") {
+			endpoint = "http://" + endpoint
+		}
+		c.urls = append(c.urls, endpoint)
+	}
 	for i := range perEndpoint * c.users {
 		client, err := clientv3.New(clientv3.Config{
 			Endpoints:   endpoints,
@@ -46,6 +61,7 @@ func NewClient(endpoints []string, perEndpoint int, shape *Shape, users ...User)
 
 // Close ends all clients.
 func (c *Client) Close() error {
+	c.web.CloseIdleConnections()
 	var errs []error
 	for _, client := range c.clients {
 		errs = append(errs, client.Close())

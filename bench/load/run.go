@@ -90,7 +90,7 @@ func (c *Client) caller(
 	return func(ctx context.Context, call loadgen.Call) error {
 		var request Request
 		w.next(sources[call.Client], &request)
-		answer, err := c.call(ctx, call.Client, &request)
+		answer, err := c.callBy(ctx, w.API, call.Client, &request)
 		if err != nil {
 			if c.shape.CountsFailures && result.countFailure(err) {
 				result.LastFailure.Store(&err)

@@ -40,11 +40,10 @@ func (c *Client) watch(ctx context.Context, w *Workload, h *loadgen.Histogram) (
 	}
 	ctx, f.cancel = context.WithCancel(ctx)
 	for i := range w.Watchers {
-		responses := c.clients[i%len(c.clients)].Watch(ctx, string(watchedKey),
-			clientv3.WithRange(string(watchedEnd)), clientv3.WithCreatedNotify())
-		if first := <-responses; !first.Created {
+		responses, err := c.watchBy(ctx, w.API, i)
+		if err != nil {
 			f.close()
-			return nil, fmt.Errorf("load: watcher %d was not created: %v", i, first.Err())
+			return nil, fmt.Errorf("load: watcher %d was not created: %w", i, err)
 		}
 		f.watchers.Go(func() {
 			for response := range responses {
@@ -67,7 +66,7 @@ func (f *fanout) close() {
 func (f *fanout) put(ctx context.Context, call loadgen.Call) error {
 	var request Request
 	f.workload.next(f.source, &request)
-	answer, err := f.client.call(ctx, 0, &request)
+	answer, err := f.client.callBy(ctx, f.workload.API, 0, &request)
 	for left := len(f.seen); left > 0 && err == nil; left-- {
 		select {
 		case d := <-f.deliveries:

@@ -24,6 +24,8 @@ type Workload struct {
 	Watchers int
 	// Rate is the number of calls a second, 0 for a closed loop.
 	Rate float64
+	// API carries the calls and the Watchers.
+	API API
 
 	// compacts makes a run begin with a compaction of all history.
 	compacts bool
@@ -113,7 +115,8 @@ func Workloads(s *Shape) []Workload {
 			Clients: s.Clients, next: nextPage,
 		},
 		{Name: "txn", Title: "txn: compare + put" + many, Clients: s.Clients, next: nextTxn},
-		{Name: "txn5", Title: "txn: 5 random puts" + many, Clients: s.Clients, next: nextFivePuts},
+		{Name: "txn5", Title: "txn: 5 random puts" + many, Clients: s.Clients, next: nextPuts(5)},
+		{Name: "txn128", Title: "txn: 128 puts" + many, Clients: s.Clients, next: nextPuts(128)},
 		{Name: "skewed", Title: "put, skewed keys" + many, Clients: s.Clients, next: nextSkewedPut},
 		{Name: "pods", Title: "put of a pod" + many, Clients: s.Clients, next: nextPod},
 		{
@@ -136,8 +139,14 @@ func Workloads(s *Shape) []Workload {
 	}
 }
 
-// Find returns the workload with a name such as "put", or "put@2000" for a fixed rate.
+// Find returns the workload with a name such as "put", or "put@2000" for a fixed rate. With
+// "v1-" or "v3-" before the name it goes through that API.
 func Find(s *Shape, row string) (Workload, error) {
+	if api, rest, _ := strings.Cut(row, "-"); API(api) == V1 || API(api) == V3 {
+		w, err := Find(s, rest)
+		w.Name, w.Title, w.API = row, "/"+api+": "+w.Title, API(api)
+		return w, err
+	}
 	name, rate, hasRate := strings.Cut(row, "@")
 	all := append(Workloads(s), Workload{Name: "idle", Title: "idle, for each second"})
 	at := slices.IndexFunc(all, func(w Workload) bool { return w.Name == name })
@@ -193,13 +202,15 @@ func nextSkewedPut(c *source, r *Request) {
 	*r = Request{Kind: Put, Key: c.shape.Keys[n-1], Value: c.value()}
 }
 
-// nextFivePuts has distinct keys, as etcd demands.
-func nextFivePuts(c *source, r *Request) {
-	*r = Request{Kind: Fill}
-	for len(r.Pairs) < min(5, len(c.shape.Keys)) {
-		key := c.key()
-		if !slices.ContainsFunc(r.Pairs, func(p Pair) bool { return bytes.Equal(p.Key, key) }) {
-			r.Pairs = append(r.Pairs, Pair{key, c.value()})
+// nextPuts has distinct keys, as etcd demands.
+func nextPuts(count int) func(*source, *Request) {
+	return func(c *source, r *Request) {
+		*r = Request{Kind: Fill}
+		for len(r.Pairs) < min(count, len(c.shape.Keys)) {
+			key := c.key()
+			if !slices.ContainsFunc(r.Pairs, func(p Pair) bool { return bytes.Equal(p.Key, key) }) {
+				r.Pairs = append(r.Pairs, Pair{key, c.value()})
+			}
 		}
 	}
 }

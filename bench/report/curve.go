@@ -32,7 +32,7 @@ func (c *Curve) WriteJSON(to io.Writer) error {
 
 // WriteTable writes one table like a Report's, with each row at each point.
 func (c *Curve) WriteTable(to io.Writer) error {
-	table := newTable(to, "load, "+c.Over)
+	table := newTable(to, "load, "+c.Over, c.Points[0].Report.Rows[0].columns())
 	for i, row := range c.Points[0].Report.Rows {
 		for _, p := range c.Points {
 			p.Report.Rows[i].write(table, p.Report.Systems, row.Name+", "+formatCount(float64(p.At)))

@@ -52,12 +52,17 @@ type Options struct {
 	PodValues    bool    `json:"pod_values,omitempty"`
 	// Programs are others' that made the load. Their slices have a count, and not SliceSeconds.
 	Programs []string `json:"programs,omitempty"`
+	// OverHTTP means that rows went through an API other than gRPC.
+	OverHTTP bool `json:"over_http,omitempty"`
 	// BySize means that the systems' names have their nodes and shards. Clients and Connections
 	// are then those of each node.
 	BySize bool `json:"by_size,omitempty"`
 	// KillsLeader means that each round kills the leader, and that samples have only pauses.
 	KillsLeader bool `json:"kills_leader,omitempty"`
 }
+
+// Command is the Unit of a row that times a command line. A report has only such rows, or none.
+const Command = "command"
 
 // Row is a workload.
 type Row struct {
@@ -85,6 +90,8 @@ type Sample struct {
 	// mapped files.
 	ResidentBytes float64 `json:"resident_bytes"`
 	OwnBytes      float64 `json:"own_bytes"`
+	// ClientBytes is the most resident memory that a command had.
+	ClientBytes float64 `json:"client_bytes,omitempty"`
 	// ReadBytes is what all nodes read from files and sockets, per operation.
 	ReadBytes float64 `json:"read_bytes,omitempty"`
 	// RelativeCPU is ServerCPUus divided by ClientCPUus, which cancels the drift of a machine's
@@ -130,6 +137,7 @@ func (r *Result) Add(s Sample) {
 		RelativeCPU:   r.median(relativeCPU.value),
 		ResidentBytes: r.median(resident.value),
 		OwnBytes:      r.median(ownMemory.value),
+		ClientBytes:   r.median(commandMemory.value),
 		ReadBytes:     r.median(func(s Sample) float64 { return s.ReadBytes }),
 		OtherCPUs:     r.median(func(s Sample) float64 { return s.OtherCPUs }),
 		BusiestCPUus:  r.median(busiestCPU.value),

@@ -34,8 +34,23 @@ var (
 	}
 	ownMemory = metric{"own", "less", func(s Sample) float64 { return s.OwnBytes }, formatBytes}
 	// columns are those of a table. Its plot has only the metrics.
-	columns = slices.Concat(metrics, []metric{relativeCPU, resident, ownMemory})
+	columns       = slices.Concat(metrics, []metric{relativeCPU, resident, ownMemory})
+	commandMemory = metric{
+		"its memory", "less", func(s Sample) float64 { return s.ClientBytes }, formatBytes,
+	}
+	commandColumns = []metric{
+		{"wall time", "less", func(s Sample) float64 { return s.P50us }, formatTime},
+		{"command's CPU", "less", func(s Sample) float64 { return s.ClientCPUus }, formatTime},
+		commandMemory, metrics[3], resident,
+	}
 )
+
+func (row *Row) columns() []metric {
+	if row.Unit == Command {
+		return commandColumns
+	}
+	return columns
+}
 
 // WriteTable writes Markdown: a line for each row and system, with the median of each figure and
 // its spread. Two systems get a line with the ratios of their medians.
@@ -46,7 +61,7 @@ func (r *Report) WriteTable(to io.Writer) error {
 	if r.Options.KillsLeader {
 		return r.writePauses(to)
 	}
-	table := newTable(to, "load")
+	table := newTable(to, "load", r.Rows[0].columns())
 	for _, row := range r.Rows {
 		row.write(table, r.Systems, row.Title)
 	}
@@ -69,7 +84,7 @@ func (r *Report) WriteTable(to io.Writer) error {
 }
 
 // newTable writes the header of a table whose first column has a title.
-func newTable(to io.Writer, title string) *tabwriter.Writer {
+func newTable(to io.Writer, title string, columns []metric) *tabwriter.Writer {
 	table := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
 	writeHeader(table, append([]string{title, "system"}, titles(columns)...))
 	return table
@@ -103,12 +118,12 @@ func (r *Result) cells(columns []metric) (all []string) {
 
 func (row *Row) write(table io.Writer, systems []string, title string) {
 	for i, result := range row.Results {
-		writeCells(table, append([]string{title, systems[i]}, result.cells(columns)...))
+		writeCells(table, append([]string{title, systems[i]}, result.cells(row.columns())...))
 		title = ""
 	}
 	if len(row.Results) == 2 {
 		cells := []string{"", "ratio"}
-		for _, m := range columns {
+		for _, m := range row.columns() {
 			cells = append(cells, formatRatio(row.ratio(m)))
 		}
 		writeCells(table, cells)
@@ -150,6 +165,11 @@ func (r *Report) caption() string {
 	}
 	layout := fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d", o.Nodes, network, o.Shards)
 	clients := fmt.Sprintf("clientv3, %d connections", o.Connections)
+	if o.OverHTTP {
+		clients = "HTTP/1.1, a connection for each client"
+	} else if r.Rows[0].Unit == Command {
+		clients = "one command at a time"
+	}
 	if o.BySize {
 		layout = "Nodes x shards " + network
 		clients += fmt.Sprintf(" and %d clients a node", o.Clients)
