@@ -24,9 +24,10 @@ import (
 // call is an HTTP request as the grpcserver.Client of a method.
 type call struct {
 	*method
-	ctx     context.Context
-	w       http.ResponseWriter
-	r       *http.Request
+	ctx context.Context
+	w   http.ResponseWriter
+	r   *http.Request
+	// decoder reads the requests of a method that takes several.
 	decoder runtime.Decoder
 	// only is the request of a method that takes one.
 	only []byte
@@ -39,8 +40,10 @@ type call struct {
 // serve is a runtime.HandlerFunc.
 func (m *method) serve(w http.ResponseWriter, r *http.Request, _ map[string]string) {
 	ctx, err := runtime.AnnotateIncomingContext(callerContext(r), m.mux, r, m.path)
-	c := &call{method: m, ctx: ctx, w: w, r: r, decoder: m.json.NewDecoder(r.Body)}
-	if err == nil && !m.IsStreamingClient() {
+	c := &call{method: m, ctx: ctx, w: w, r: r}
+	if m.IsStreamingClient() {
+		c.decoder = m.json.NewDecoder(r.Body)
+	} else if err == nil {
 		err = c.readOnly()
 	}
 	if err != nil {
@@ -85,9 +88,14 @@ func (c *call) readOnly() (err error) {
 	return nil
 }
 
-func (c *call) decode() ([]byte, error) {
+func (c *call) decode() (_ []byte, err error) {
 	request := c.request.New().Interface()
-	if err := c.decoder.Decode(request); err != nil {
+	if c.decoder != nil {
+		err = c.decoder.Decode(request)
+	} else {
+		err = c.json.decodeOnly(c.r.Body, c.r.ContentLength, request)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return proto.Marshal(request)

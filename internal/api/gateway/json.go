@@ -51,6 +51,29 @@ func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
 	})
 }
 
+// decodeOnly decodes the first message of a body with a length, -1 if that is unknown. If the body
+// is just that message, it spares the two passes in which a json.Decoder finds its end.
+func (j *boundedJSON) decodeOnly(r io.Reader, length int64, into proto.Message) error {
+	body, isCounted := r.(*countedBody)
+	if !isCounted || length <= 0 || length > int64(j.messageBytesMax) {
+		return j.NewDecoder(r).Decode(into)
+	}
+	text := make([]byte, length) // countBodies has reserved it
+	if _, err := io.ReadFull(body, text); errors.Is(err, io.EOF) {
+		return readable(io.ErrUnexpectedEOF)
+	} else if err != nil {
+		return readable(err)
+	}
+	if kvjson.HasValidStructure(text) { // protojson checks the strings
+		if err := j.unmarshal(text, into, body); !errors.Is(err, proto.Error) {
+			body.endMessage(len(text), err)
+			return err
+		}
+	}
+	body.ReadCloser = io.NopCloser(bytes.NewReader(text)) // the decoder allows more, and explains
+	return j.NewDecoder(body).Decode(into)
+}
+
 // unmarshal decodes a message of a body, which may be nil, once there is memory for it.
 func (j *boundedJSON) unmarshal(text []byte, into proto.Message, body *countedBody) error {
 	if body != nil && bytes.IndexByte(text, '[') >= 0 {

@@ -1,12 +1,16 @@
 package gateway
 
 import (
+	"fmt"
 	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/miruvor/miruvor/internal/admission"
 )
 
 // TestAMarkBeforeJSON: requests may come from files of editors that begin with a byte
@@ -40,4 +44,29 @@ func TestErrorsSpeakOfJSON(t *testing.T) {
 			t.Errorf("%s: %v, want %s", body, err, want)
 		}
 	}
+}
+
+// FuzzOnlyMessage: whether a body's length is known changes neither its message nor its error.
+func FuzzOnlyMessage(f *testing.F) {
+	for _, body := range []string{
+		`{"key":"aw==","x":"\\\"\\"}`, "\ufeff{\"key\":\"aw==\"}", `{"key":"aw=="} {`, `{"x":1e}`,
+		`{"x":"\q"}`, "{\"x\":\"\n\"}", `{"key":"f!"}`, `{"key":"aw==`, ` `, `null`,
+	} {
+		f.Add(body)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		decode := func(length int) (*etcdserverpb.PutRequest, string) {
+			put, reader := &etcdserverpb.PutRequest{}, io.NopCloser(strings.NewReader(text))
+			body := &countedBody{
+				ReadCloser: reader, covered: 1000, request: t.Context(),
+				ledger: admission.NewLedger(admission.Config{}),
+			}
+			return put, fmt.Sprint(newJSON(1000).decodeOnly(body, int64(length), put))
+		}
+		got, gotErr := decode(len(text))
+		want, wantErr := decode(-1)
+		if gotErr != wantErr || wantErr == "<nil>" && !proto.Equal(got, want) {
+			t.Errorf("%q: %v, %s; want %v, %s", text, got, gotErr, want, wantErr)
+		}
+	})
 }

@@ -29,7 +29,7 @@ func decode(name string, text, inBase64 *string) ([]byte, error) {
 		if err != nil {
 			return nil, kv.Invalid("%s_base64: %v", name, err)
 		}
-		return append([]byte{}, b...), nil
+		return b, nil
 	}
 	return nil, nil
 }

@@ -120,7 +120,7 @@ var jsonAdvice = map[rune]string{
 // loneSurrogate returns the offset of an unpaired surrogate escape such as \ud800, or -1.
 // Decoders replace it with U+FFFD, which would change a key.
 func loneSurrogate(body []byte) int {
-	for i := 0; i+1 < len(body); i++ {
+	for i := bytes.IndexByte(body, '\\'); i >= 0 && i+1 < len(body); i++ {
 		if body[i] != '\\' {
 			continue
 		}

@@ -44,12 +44,17 @@ func findDuplicateField(body []byte) int {
 // stringEnd returns the offset just past the closing quote of the string that starts at i.
 // Without such a quote, it is beyond the body.
 func stringEnd(body []byte, i int) int {
-	for i++; i < len(body) && body[i] != '"'; i++ {
-		if body[i] == '\\' {
-			i++
+	for {
+		length := bytes.IndexByte(body[i+1:], '"')
+		if length < 0 {
+			return len(body) + 1
+		}
+		text := body[i+1:][:length]
+		i += 1 + length
+		if backslashes := length - len(bytes.TrimRight(text, `\`)); backslashes%2 == 0 {
+			return i + 1
 		}
 	}
-	return i + 1
 }
 
 // add records a field of the innermost object. It returns false for a duplicate.

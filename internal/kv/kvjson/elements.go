@@ -2,6 +2,7 @@ package kvjson
 
 import (
 	"bytes"
+	"encoding/json"
 
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -35,4 +36,21 @@ func CountElements(body []byte) (all, longest int) {
 		}
 	}
 	return all, longest
+}
+
+// HasValidStructure is json.Valid, except that it does not look into strings, which is much faster
+// if they are long.
+func HasValidStructure(body []byte) bool {
+	rest := make([]byte, 0, 256)
+	for {
+		at := bytes.IndexByte(body, '"')
+		if at < 0 {
+			return json.Valid(append(rest, body...))
+		}
+		end := stringEnd(body, at)
+		if end > len(body) {
+			return false
+		}
+		rest, body = append(append(rest, body[:at]...), `""`...), body[end:]
+	}
 }
