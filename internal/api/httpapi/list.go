@@ -91,7 +91,7 @@ func (q *query) continued(limit int) (kv.RangeRequest, error) {
 	return req, err
 }
 
-// page answers with one JSON page.
+// page answers with one page.
 func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) error {
 	if req.Limit == 0 {
 		req.Limit = pageKeysDefault
@@ -104,6 +104,13 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 		return err
 	}
 	a.recordRevision(w, r, resp.Revision)
+	if r.Header.Get("Accept") == kvjson.ProtobufType {
+		body, err := protobufPage(&resp)
+		if err == nil {
+			answer(w, r, http.StatusOK, kvjson.ProtobufType, body)
+		}
+		return err
+	}
 	next := req
 	next.Revision = snapshotOf(&req, &resp)
 	cursor := ""
@@ -111,7 +118,7 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 		next.Range = after(req, resp.KVs[len(resp.KVs)-1].Key)
 		cursor = encodeCursor(&next)
 	}
-	body := kvjson.AppendPage(nil, &req, &resp, next.Revision, cursor)
+	body := kvjson.AppendPage(make([]byte, 0, resp.Size()*4/3), &req, &resp, next.Revision, cursor)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil
 }

@@ -27,6 +27,9 @@ import (
 // replyBytesMax limits the size of a response.
 const replyBytesMax = 1 << 30
 
+// trustedLengthMax is the most memory that is taken for a response before it has come.
+const trustedLengthMax = 4 << 20
+
 // urlBytesMax is what a node takes. It may close the connection before a longer URL is sent.
 const urlBytesMax = 512 << 10
 
@@ -45,6 +48,8 @@ type call struct {
 	sendsTimeout bool
 	// holds asks the server to keep the revision of a page readable.
 	holds bool
+	// accepts is the media type that the response should have, if it is not the usual one.
+	accepts string
 }
 
 // reply is a fully read response.
@@ -167,11 +172,12 @@ func (c *Client) attempt(ctx context.Context, to *url.URL, call *call) (*reply, 
 		return nil, lost(ctx, to, call, sent, err)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, replyBytesMax))
-	if err != nil {
+	var body bytes.Buffer
+	body.Grow(int(min(max(resp.ContentLength, 0), trustedLengthMax)) + bytes.MinRead)
+	if _, err := body.ReadFrom(io.LimitReader(resp.Body, replyBytesMax)); err != nil {
 		return nil, lost(ctx, to, call, true, err)
 	}
-	got := &reply{status: resp.StatusCode, header: resp.Header, body: body, endpoint: to}
+	got := &reply{status: resp.StatusCode, header: resp.Header, body: body.Bytes(), endpoint: to}
 	if got.status/100 == 2 {
 		return got, nil
 	}
@@ -197,6 +203,9 @@ func (c *Client) newRequest(
 		req.SetBasicAuth(c.user.Username(), password)
 	}
 	c.setTenant(req)
+	if call.accepts != "" {
+		req.Header.Set("Accept", call.accepts)
+	}
 	if call.holds {
 		req.Header.Set(kvjson.Hold, "true")
 	}

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,11 +16,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
-// The largest page that a node sends.
-const (
-	pageKeysMax = 10_000
-	scanKeys    = 1000
-)
+// pageKeysMax is the largest page that a node sends.
+const pageKeysMax = 10_000
 
 // txnPageBytes is the size of a page that is read by a transaction.
 const txnPageBytes = 2 << 20
@@ -33,10 +31,7 @@ func (c *Client) Range(
 		return c.readKey(ctx, &req)
 	}
 	pages := pages{client: c, req: &req}
-	if err := pages.first(ctx); err != nil {
-		return kv.RangeResponse{}, err
-	}
-	for pages.wanted() {
+	for isFirst := true; isFirst || pages.wanted(); isFirst = false {
 		if err := pages.next(ctx); err != nil {
 			return kv.RangeResponse{}, err
 		}
@@ -97,20 +92,17 @@ type pages struct {
 	req    *kv.RangeRequest
 	all    kv.RangeResponse
 	// bytes is the size of all keys and values.
-	bytes  int
-	cursor string
+	bytes int
 	// at is the revision of all pages, once the first has come.
 	at kv.Revision
-	// byTxn means that the last page came from a transaction, and so without a cursor.
-	byTxn bool
 }
 
-func (p *pages) first(ctx context.Context) error {
-	if !fitsURL(p.req.Range) {
-		return p.fetchByTxn(ctx, p.req.Range)
-	}
-	query := readOptions(p.req)
-	keys := kvjson.Bounds(p.req.Range)
+// query returns that of the next page, which has a range.
+func (p *pages) query(rest kv.Range) url.Values {
+	query := readOptions(&kv.RangeRequest{
+		Revision: cmp.Or(p.at, p.req.Revision), Serializable: p.req.Serializable,
+	})
+	keys := kvjson.Bounds(rest)
 	if len(keys.Start) > 0 {
 		query.Set("start", string(keys.Start))
 	}
@@ -119,19 +111,19 @@ func (p *pages) first(ctx context.Context) error {
 	}
 	query.Set("limit", strconv.Itoa(p.limit()))
 	if p.req.BytesMax != 0 {
-		query.Set("bytes_max", strconv.Itoa(p.req.BytesMax))
+		query.Set("bytes_max", strconv.Itoa(p.req.BytesMax-p.bytes))
 	}
 	for name, set := range map[string]bool{
 		"keys_only":  p.req.KeysOnly,
 		"count_only": p.req.CountOnly,
-		"count":      p.req.WantCount,
+		"count":      p.req.WantCount && p.at == 0,
 		"reverse":    p.req.Reverse,
 	} {
 		if set {
 			query.Set(name, "true")
 		}
 	}
-	return p.fetch(ctx, query)
+	return query
 }
 
 // limit is how many keys the next page may have.
@@ -144,22 +136,12 @@ func (p *pages) limit() int {
 
 // wanted reports whether another page is needed.
 func (p *pages) wanted() bool {
-	return p.all.More && (p.cursor != "" || p.byTxn) &&
-		(p.req.Limit == 0 || len(p.all.KVs) < p.req.Limit) && !p.full()
+	return p.all.More && (p.req.Limit == 0 || len(p.all.KVs) < p.req.Limit) && !p.full()
 }
 
 // full reports whether the answer has reached its bound in bytes.
 func (p *pages) full() bool {
 	return p.req.BytesMax > 0 && p.bytes >= p.req.BytesMax
-}
-
-func (p *pages) next(ctx context.Context) error {
-	if rest := p.rest(); p.byTxn || !fitsURL(rest) {
-		return p.fetchByTxn(ctx, rest)
-	}
-	return p.fetch(ctx, url.Values{
-		"cursor": {p.cursor}, "limit": {strconv.Itoa(p.limit())},
-	})
 }
 
 // rest returns the keys after those that were read.
@@ -188,27 +170,27 @@ func (p *pages) fetchByTxn(ctx context.Context, keys kv.Range) error {
 	if err != nil {
 		return err
 	}
-	page := resp.Results[0].Range
-	p.cursor, p.byTxn = "", len(page.KVs) > 0
-	p.add(page, resp.Revision)
+	p.add(resp.Results[0].Range, resp.Revision)
 	return nil
 }
 
-func (p *pages) fetch(ctx context.Context, query url.Values) error {
-	call := &call{method: http.MethodGet, path: "/v1/kv", query: query, holds: p.req.Hold}
-	got, err := p.client.do(ctx, call)
+// next reads a page.
+func (p *pages) next(ctx context.Context) error {
+	rest := p.rest()
+	if !fitsURL(rest) {
+		return p.fetchByTxn(ctx, rest)
+	}
+	got, err := p.client.do(ctx, &call{
+		method: http.MethodGet, path: "/v1/kv", query: p.query(rest), holds: p.req.Hold,
+		accepts: kvjson.ProtobufType,
+	})
 	if err != nil {
 		return err
 	}
-	var j kvjson.Page
-	if err := got.decode(call, &j); err != nil {
-		return err
-	}
-	page, err := j.Decode()
+	page, err := got.page()
 	if err != nil {
 		return fmt.Errorf("answer of %s: %w", got.endpoint.Host, err)
 	}
-	p.cursor = j.Cursor
 	p.add(&page, got.revision())
 	return nil
 }
@@ -218,7 +200,8 @@ func (p *pages) add(page *kv.RangeResponse, rev kv.Revision) {
 	if p.at == 0 {
 		p.at, p.all.Revision, p.all.Count = cmp.Or(p.req.Revision, rev), rev, page.Count
 	}
-	p.all.More = page.More
+	p.all.More = page.More && len(page.KVs) > 0
+	p.all.KVs = slices.Grow(p.all.KVs, len(page.KVs))
 	for i, pair := range page.KVs {
 		if p.full() && i > 0 {
 			p.all.More = true
@@ -238,22 +221,20 @@ func (c *Client) Scan(
 		left := req.Limit
 		for {
 			page := req
-			page.Limit = scanKeys
-			if req.Limit > 0 {
-				page.Limit = min(left, scanKeys)
-			}
-			resp, err := c.Range(ctx, page)
-			if err != nil {
+			page.Limit = left
+			one := pages{client: c, req: &page}
+			if err := one.next(ctx); err != nil {
 				yield(kv.KeyValue{}, err)
 				return
 			}
+			resp := one.all
 			for _, pair := range resp.KVs {
 				if !yield(pair, nil) {
 					return
 				}
 			}
-			left -= len(resp.KVs)
-			if !resp.More || (req.Limit > 0 && left <= 0) {
+			left = max(left-len(resp.KVs), 0)
+			if !resp.More || (req.Limit > 0 && left == 0) {
 				return
 			}
 			if req.Revision == 0 {

@@ -39,4 +39,6 @@ const (
 	NDJSONType = "application/x-ndjson"
 	BytesType  = "application/octet-stream"
 	TextType   = "text/plain; charset=utf-8"
+	// ProtobufType, alone in Accept, asks for a page of a list as etcd's RangeResponse.
+	ProtobufType = "application/x-protobuf"
 )
