@@ -205,15 +205,19 @@ type pairPrinter interface {
 	end() error
 }
 
+// outputBytes is how much is printed at once.
+const outputBytes = 64 << 10
+
 func (s *scanCommand) printer(out io.Writer) pairPrinter {
 	if s.output.Value == term.OutputJSON {
-		return &jsonPrinter{out: bufio.NewWriter(out), keysOnly: s.keysOnly}
+		return &jsonPrinter{out: bufio.NewWriterSize(out, outputBytes), keysOnly: s.keysOnly}
 	}
 	if writer := fileWriters[s.output.Value]; writer != nil {
 		return &filePrinter{to: writer(out), dropsLeases: s.dropsLeases}
 	}
+	buffered := bufio.NewWriterSize(out, outputBytes)
 	return &tablePrinter{
-		table:  tabwriter.NewWriter(out, 0, 0, 2, ' ', 0),
+		out: buffered, table: tabwriter.NewWriter(buffered, 0, 0, 2, ' ', 0),
 		syntax: s.KeySyntax, keysOnly: s.keysOnly, decodes: term.IsTerminal(out),
 	}
 }
@@ -248,12 +252,14 @@ func valueCell(value []byte, decodes bool) string {
 				notation.Size(int64(len(value))))
 		}
 	}
-	return term.Shortened(term.Printable(value), shownValueMax)
+	return term.Excerpt(value, shownValueMax)
 }
 
 // tablePrinter prints a table with columns that are aligned over some rows.
 type tablePrinter struct {
-	table    *tabwriter.Writer
+	table *tabwriter.Writer
+	// out is below table, which writes each cell by itself.
+	out      *bufio.Writer
 	syntax   *term.KeySyntax
 	keysOnly bool
 	decodes  bool
@@ -276,7 +282,7 @@ func (p *tablePrinter) print(pair *kv.KeyValue) error {
 	if _, err := fmt.Fprintln(p.table); err != nil || p.rows%alignedRows != 0 {
 		return err
 	}
-	return p.table.Flush()
+	return p.end()
 }
 
-func (p *tablePrinter) end() error { return p.table.Flush() }
+func (p *tablePrinter) end() error { return cmp.Or(p.table.Flush(), p.out.Flush()) }

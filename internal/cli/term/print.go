@@ -3,6 +3,7 @@
 package term
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -63,21 +64,42 @@ func Quoted(arg string) string {
 
 // Printable returns b unchanged if a terminal shows it exactly, and quoted otherwise.
 func Printable(b []byte) string {
-	text := string(b)
-	odd := func(r rune) bool { return !unicode.IsPrint(r) }
-	if text == "" || !utf8.Valid(b) || text[0] == '"' || strings.TrimSpace(text) != text ||
-		strings.ContainsFunc(text, odd) {
-		return strconv.Quote(text)
+	if isPlain(b) {
+		return string(b)
 	}
-	return text
+	return strconv.Quote(string(b))
+}
+
+func isPlain(b []byte) bool {
+	odd := func(r rune) bool { return !unicode.IsPrint(r) }
+	return len(b) > 0 && utf8.Valid(b) && b[0] != '"' && len(bytes.TrimSpace(b)) == len(b) &&
+		!bytes.ContainsFunc(b, odd)
+}
+
+// Excerpt is Printable and then Shortened, but quotes no more than it shows.
+func Excerpt(b []byte, runesMax int) string {
+	end := 0
+	for range runesMax + 1 {
+		_, size := utf8.DecodeRune(b[end:])
+		end += size
+	}
+	text := string(b[:end])
+	if !isPlain(b) {
+		text = strconv.Quote(text)
+	}
+	return Shortened(text, runesMax)
 }
 
 // Shortened returns text, truncated to runesMax characters.
 func Shortened(text string, runesMax int) string {
-	if utf8.RuneCountInString(text) <= runesMax {
-		return text
+	last := 0
+	for at := range text {
+		if runesMax--; runesMax < 0 {
+			return text[:last] + "…"
+		}
+		last = at
 	}
-	return string([]rune(text)[:runesMax-1]) + "…"
+	return text
 }
 
 // Field is a line of output: a name and a value.
