@@ -381,12 +381,13 @@ func (s *session) getRest(ctx context.Context) error {
 }
 
 // skipFrom returns where a promotion that is forced now goes on. It is the revision of the time, as
-// after a restore, since the source may have been restored meanwhile.
+// after a restore, since the source may have been restored meanwhile. Without a time, each recovery
+// adds a bump, since its lost nodes may have been promoted from the same revision.
 func (s *Store) skipFrom(last kv.Revision) kv.Revision {
 	if floor := s.revisionOfTime(); last < floor {
 		return max(floor, last+forcedSkipMin)
 	}
-	return last + ForcedBump
+	return last + ForcedBump*kv.Revision(1+s.recoveries())
 }
 
 // raisedTo returns 0 until a forced promotion has recorded where it goes on.

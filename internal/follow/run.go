@@ -110,6 +110,9 @@ func (s *Store) drive(ctx context.Context) {
 }
 
 func (d *driver) step(ctx context.Context, r *record) (err error) {
+	if r, err = d.catchUpWithKeys(ctx, r); err != nil {
+		return err
+	}
 	switch {
 	case d.tenant == nil && d.isRaising(): // see keepRaising
 	case d.isBehindCluster(r):

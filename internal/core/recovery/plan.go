@@ -161,6 +161,9 @@ func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, erro
 	}
 	slices.SortFunc(p.Shards[1:], func(a, b Shard) int { return bytes.Compare(a.Start, b.Start) })
 	p.buildMap()
+	if !p.Shards[1].Follows || p.Map.Oracle() == kv.SystemShard { // it may have missed a promotion
+		p.Shards[0].Follows = false
+	}
 	p.markGap(sources)
 	p.addTenants(sources)
 	return &p.Plan, p.Map.Validate()
@@ -169,7 +172,7 @@ func plan(reports []*Report, old *placement.Map, floor kv.Revision) (*Plan, erro
 // markGap records from which revision on the default tenant may have lost writes. Complete
 // shards may be older copies, so the gap has at least the revisions that no survivor knows.
 func (p *planner) markGap(sources map[kv.ShardID]*source) {
-	if p.Shards[1].Follows { // a standby has only this one
+	if p.Shards[0].Follows {
 		return
 	}
 	gap := placement.Gap{Until: p.Revision}

@@ -52,7 +52,7 @@ func ReadReport(
 		}
 		r.Revision, r.LastShard = max(r.Revision, rep.Revision), max(r.LastShard, rep.Shard)
 		if rep.Shard == kv.SystemShard {
-			mark, err := replica.LastOracleMark(e, logs[kv.SystemShard])
+			mark, err := replica.LastAssigned(e, logs[kv.SystemShard])
 			if err == nil {
 				r.Logged, r.LastTenant, err = replica.LoggedMaps(e, logs[kv.SystemShard])
 			}

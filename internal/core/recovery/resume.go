@@ -84,7 +84,7 @@ func CheckSurvivor(theirs, newest *placement.Map, isLost func(kv.NodeID) bool) e
 // Resume durably gives the system shard the result of ResumedMap. The maps in its log are older,
 // and have no effect any more. It is safe to repeat after a crash.
 func Resume(e engine.Engine, log *raftlog.Log, m *placement.Map, floor kv.Revision) error {
-	mark, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
+	mark, err := replica.LastAssigned(e, log.Group(kv.SystemShard))
 	if above := m.System.Above; err == nil && above > mark {
 		err = errors.Join(replica.AppendOracleMark(log, Skip(above, floor)), log.Sync())
 	}

@@ -203,8 +203,9 @@ func Stored(e engine.Reader, shard kv.ShardID) (placement.Descriptor, kv.Revisio
 	return st.desc, st.applied.Revision, err
 }
 
-// LastOracleMark returns the highest oracle mark of the system shard, applied or only in its log.
-func LastOracleMark(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
+// LastAssigned returns the system shard's highest oracle mark or compaction floor, applied or only
+// in its log. The floor may be all that is left of the revisions that a forced promotion skipped.
+func LastAssigned(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
 	st, err := loadState(e, kv.SystemShard)
 	if err != nil {
 		return 0, err
@@ -213,12 +214,16 @@ func LastOracleMark(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
 	if err != nil {
 		return 0, err
 	}
-	err = eachUnapplied(g, &st, kindMark, func(_ uint64, body []byte) error {
+	err = errors.Join(eachUnapplied(g, &st, kindMark, func(_ uint64, body []byte) error {
 		mark, err := decodeMark(body)
 		last = max(last, mark)
 		return err
-	})
-	return last, err
+	}), eachUnapplied(g, &st, kindFloor, func(_ uint64, body []byte) error {
+		floor, err := decodeFloor(body)
+		last = max(last, floor)
+		return err
+	}))
+	return max(last, st.compacted), err
 }
 
 // LoggedMaps reads the maps that the system shard has not applied. It returns the last that would

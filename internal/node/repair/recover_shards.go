@@ -121,6 +121,8 @@ type orphanage struct {
 	unshared []replica.Replayed
 	// follows has the shards that skip no revisions: see recovery.KeepsRevision.
 	follows map[kv.ShardID]bool
+	// assigned is recovery.Report.Revision.
+	assigned kv.Revision
 }
 
 func findOrphans(
@@ -152,7 +154,7 @@ func findOrphans(
 		return o, err
 	}
 	o.markUnfilled(replayed)
-	o.follows = replayed.Following()
+	o.follows, o.assigned = replayed.Following(), replayed.Revision
 	for _, s := range o.Shards {
 		s.Tenant = o.known.TenantName(s.ID)
 		d := o.described[s.ID]
@@ -380,8 +382,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 			err = o.reviveSystem(b, e, log)
 		case o.follows[s.ID]:
 		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
-			last := recovery.Skip(s.Revision, o.floor)
-			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
+			err = errors.Join(o.skipShard(e, log, s.ID, s.Revision), log.Sync())
 		}
 		if err != nil {
 			return errors.Join(err, b.Close())
@@ -405,13 +406,23 @@ func (o *orphanage) skipUnshared(e engine.Reader, log *raftlog.Log) error {
 		case r.Shard == kv.SystemShard:
 			err = o.skipOracle(e, log)
 		case replica.CheckNoSplit(e, log, r.Shard) == nil:
-			err = replica.SkipRevisions(e, log, r.Shard, recovery.Skip(r.Revision, o.floor))
+			err = o.skipShard(e, log, r.Shard, r.Revision)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return log.Sync()
+}
+
+// skipShard keeps a shard whose replica is at last from assigning revisions again.
+func (o *orphanage) skipShard(
+	e engine.Reader, log *raftlog.Log, shard kv.ShardID, last kv.Revision,
+) error {
+	if !shard.IsTenant() {
+		last = max(last, o.assigned)
+	}
+	return replica.SkipRevisions(e, log, shard, recovery.Skip(last, o.floor))
 }
 
 // skipOracle keeps the system shard from assigning revisions again.
@@ -461,7 +472,7 @@ func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
 
 // lastRevision returns the highest revision of the default tenant that the node knows.
 func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
-	last, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
+	last, err := replica.LastAssigned(e, log.Group(kv.SystemShard))
 	for _, s := range r.Shards {
 		if !s.ID.IsTenant() {
 			last = max(last, s.Revision)
