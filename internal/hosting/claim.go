@@ -218,9 +218,9 @@ func (c *claim) count(events []kv.Event) error {
 			c.leased[string(v.Key)] = v.Lease
 		}
 	}
-	if c.bytes > kv.TenantQuotaMax {
+	if highest := cmp.Or(c.fill.room.ClaimBytesMax, kv.TenantQuotaMax); c.bytes > highest {
 		return kv.Invalid("the keys and their history exceed the highest quota, %s; delete keys, "+
-			"and compact", notation.Size(kv.TenantQuotaMax))
+			"and compact", notation.Size(highest))
 	}
 	if quota := c.fill.QuotaBytes; quota > 0 && c.bytes > quota {
 		return kv.Invalid("the keys and their history exceed the quota of %s; raise it, or compact",

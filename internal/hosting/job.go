@@ -25,6 +25,8 @@ type Fill struct {
 	Prepare, Finish func(context.Context, kv.ShardID) error
 	// Outcome is read after Finish.
 	Outcome tenancy.Outcome
+	// room is set before Prepare.
+	room tenancy.Room
 }
 
 // Fill gives a tenant a new shard, which it returns. After an error the tenant has either all its
@@ -75,7 +77,7 @@ func (m *Manager) runJob(ctx context.Context, kind string, run func(tenancy.Job)
 // begin adds a job's shard, and returns once that has a leader.
 func (m *Manager) begin(ctx context.Context, j tenancy.Job, f *Fill) (kv.ShardID, error) {
 	room, err := m.cfg.Node.Room(ctx)
-	if err == nil {
+	if f.room = room; err == nil {
 		err = m.Change(ctx, j.Begin(f.Settings, f.Replaces, room))
 	}
 	s := j.Shard(m.cfg.Node.ShardMap())

@@ -76,7 +76,9 @@ func (n *Node) ChangeMap(ctx context.Context, c tenancy.Command) error {
 // Room implements hosting.Node.
 func (n *Node) Room(ctx context.Context) (tenancy.Room, error) {
 	reports, err := n.reports(ctx)
-	return tenancy.Room{Reports: reports, Directories: n.directories()}, err
+	return tenancy.Room{
+		Reports: reports, Directories: n.directories(), ClaimBytesMax: n.cfg.hooks.claimBytesMax,
+	}, err
 }
 
 // Fence implements hosting.Node.

@@ -40,6 +40,8 @@ type testHooks struct {
 	closeMax time.Duration
 	// handoverMax replaces the two seconds: a busy machine looks like peers that hang.
 	handoverMax time.Duration
+	// claimBytesMax is TestOptions.ClaimBytesMax.
+	claimBytesMax int64
 	// snapshotChecks has a channel for a shard: each value makes the sender of its snapshot
 	// check at once whether that should go on.
 	snapshotChecks map[kv.ShardID]chan struct{}
@@ -61,6 +63,8 @@ type TestOptions struct {
 	// logs are truncated and followers need snapshots all the time.
 	LogKeepEntries uint64
 	PartBytes      int64
+	// ClaimBytesMax is that of tenancy.Room.
+	ClaimBytesMax int64
 }
 
 // SetTestOptions applies o.
@@ -68,6 +72,7 @@ func (c *Config) SetTestOptions(o TestOptions) {
 	c.hooks = testHooks{
 		fs: o.Files, clock: o.Clock, dial: o.Dial, wallOffset: o.WallOffset,
 		memtableBytes: uint64(o.PartBytes), segmentBytes: o.PartBytes,
+		claimBytesMax: o.ClaimBytesMax,
 	}
 	if o.LogKeepEntries > 0 {
 		c.hooks.bounds = replica.DefaultBounds()

@@ -29,6 +29,8 @@ type cluster struct {
 	t      *testing.T
 	config config.Config
 	server *server.Server
+	// claimBytesMax is that of node.TestOptions.
+	claimBytesMax int64
 }
 
 // newCluster returns a cluster that does not run yet.
@@ -55,7 +57,9 @@ func (c *cluster) spawn() {
 	resolved := must(c.config.Resolve())
 	resolved.Node.Logger = slog.New(slog.NewTextHandler(c.t.Output(), nil)).
 		With("node", c.config.Name)
-	resolved.Node.SetTestOptions(node.TestOptions{Dial: virtual.Dial, Clock: virtual.Clock})
+	resolved.Node.SetTestOptions(node.TestOptions{
+		Dial: virtual.Dial, Clock: virtual.Clock, ClaimBytesMax: c.claimBytesMax,
+	})
 	c.server = must(server.Start(c.t.Context(), resolved, server.Options{Listeners: listeners}))
 	c.Client = c.clientAs(httpclient.Options{})
 }

@@ -184,6 +184,10 @@ func (l *landlord) recoverAmidJob(rewind func(*placement.Tenant)) {
 	plan := must(recovery.NewPlan([]*recovery.Report{report}, nil, 0))
 	plan.Reports = sums
 	must(0, repair.ApplyPlan(l.config.Dir, plan))
+	l.startAsRoot()
+}
+
+func (l *landlord) startAsRoot() {
 	l.start().Close()
 	l.Client = l.clientAs(httpclient.Options{User: "root", Password: "root"})
 }
@@ -218,6 +222,7 @@ func TestRemediesOfRefusedClaims(t *testing.T) {
 				must(l.Compact(ctx, later.Revision))
 			},
 		},
+		"delete keys, and compact": {(*landlord).exceedClaim, (*landlord).shrinkClaim},
 		"the limit; delete some of them": {
 			func(l *landlord) {
 				root, _ := l.signIn("root")
@@ -250,6 +255,66 @@ func TestRemediesOfRefusedClaims(t *testing.T) {
 				hasIt := func(t kvjson.Tenant) bool { return t.Prefix == "/a/" }
 				return slices.ContainsFunc(must(l.Tenants(t.Context())), hasIt)
 			})
+		})
+	}
+}
+
+// exceedClaim gives /a/ more than the highest quota, which it lowers.
+func (l *landlord) exceedClaim() {
+	l.claimBytesMax = 1000
+	l.stop()
+	l.startAsRoot()
+	must(kv.Put(l.t.Context(), l, kv.PutRequest{Key: []byte("/a/big"), Value: make([]byte, 1000)}))
+	l.put("/a/small")
+}
+
+func (l *landlord) shrinkClaim() {
+	big := kv.DeleteRequest{Range: kv.PointRange([]byte("/a/big"))}
+	must(l.Compact(l.t.Context(), must(kv.Delete(l.t.Context(), l, big)).Revision))
+}
+
+// A deleted tenant returns, and the default tenant has got a key under its prefix meanwhile.
+func TestRemediesOfFailedClears(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	t.Parallel()
+	for says, c := range map[string]struct {
+		start   func(*landlord)
+		tenants int
+	}{
+		"delete the default tenant's old copy": {func(l *landlord) {
+			recoveries["plan"](l.cluster)
+			l.startAsRoot()
+		}, 1},
+		"remove the unused tenant": {func(l *landlord) {
+			l.startAsRoot()
+			keys := kv.DeleteRequest{Range: kv.PrefixRange([]byte("/a/"))}
+			must(kv.Delete(l.t.Context(), l, keys))
+			must(0, l.DeleteUser(l.t.Context(), "a"))
+		}, 0},
+	} {
+		virtual.Run(t, says, func(t *testing.T) {
+			l, inDefault := newLandlord(t), httpclient.InTenant(t.Context(), "default")
+			l.put("/a/1")
+			l.addPrefix("a")
+			before := l.crashedDir()
+			must(0, l.DeleteTenant(t.Context(), "a"))
+			l.put("/a/newer")
+			l.stop()
+			after := l.config.Dir
+			l.config.Dir = before
+			l.swapShard(1, after)
+			c.start(l)
+			l.awaitRemedy(verdict.TenantJobFailed, says)
+			l.awaitRemedy(verdict.TenantJobFailed, "delete them with miruvor --tenant default")
+			keys := kv.PrefixRange([]byte("/a/"))
+			if got := must(l.Range(inDefault, kv.RangeRequest{Range: keys})).KVs; len(got) != 1 {
+				t.Errorf("there is %v to save", got)
+			}
+			must(kv.Delete(inDefault, l, kv.DeleteRequest{Range: keys}))
+			l.awaitAllWell()
+			if left := must(l.Tenants(t.Context())); len(left) != c.tenants {
+				t.Errorf("the tenants are %v", left)
+			}
 		})
 	}
 }

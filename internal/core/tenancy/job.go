@@ -21,10 +21,14 @@ func HasJobs(m *placement.Map) bool {
 	return find(m, func(e *placement.Tenant) bool { return e.Job != 0 }) != nil
 }
 
-// Room says where a new shard can go. Its fields are those of placement.Map.AddTenant.
+// Room says where a new shard can go.
 type Room struct {
+	// Reports and Directories are those of placement.Map.AddTenant.
 	Reports     *placement.Reports
 	Directories map[kv.NodeID]kv.Incarnation
+	// ClaimBytesMax, unless 0, is what a claim copies at most in place of kv.TenantQuotaMax, which
+	// no test can fill.
+	ClaimBytesMax int64
 }
 
 // Begin adds the shard to fill. replaces is the tenant's current shard, or 0 for a new tenant. It
