@@ -128,6 +128,28 @@ func TestRemediesEndFindingsOfHangingNodes(t *testing.T) {
 	running.Wait()
 }
 
+func TestStartedNodeEndsTheFindingOfItsTenant(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	virtual.Test(t, testStartedNodeEndsTheFindingOfItsTenant)
+}
+
+func testStartedNodeEndsTheFindingOfItsTenant(t *testing.T) {
+	c := newClusterOf(t, 2, Cluster{Replicas: 1}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	onSecond := addTenant(t, c.nodes[0], 0)
+	putInto(t, tenantOn(t, c.nodes[0], onSecond), "k", "v")
+	c.stop(1)
+	c.awaitVerdict("the tenant's finding", func(v *verdict.Verdict) bool {
+		return slices.ContainsFunc(v.Findings, func(f kv.Finding) bool {
+			return strings.HasPrefix(f.Cause, "no node that answers has a replica") &&
+				strings.Contains(f.Remedy, "Start the nodes that are down")
+		})
+	})
+	c.start(1)
+	c.awaitEndOf(verdict.ShardDown)
+	wantContents(t, tenantOn(t, c.nodes[0], onSecond), "r2 k=v")
+}
+
 func (d drill) run(t *testing.T) {
 	p := newPatient(t)
 	d.strike(p)
