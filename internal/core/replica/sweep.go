@@ -17,9 +17,11 @@ type sweep struct {
 	floor, since, found kv.Revision
 	sweeper             mvcc.Sweeper
 	busy                bool
+	// awaited is set while writes wait for the room that it makes in a tenant.
+	awaited bool
 	// versionBytes and historyBytes were deleted by the current sweep.
 	versionBytes, historyBytes int64
-	// caughtUp is the number of the shard's writes for which entries were swept, see Lags.
+	// caughtUp is the number of the shard's writes for which entries were swept, see IsUrgent.
 	caughtUp int64
 	// versions and bytes were deleted since the replica was opened.
 	versions, bytes int64
@@ -57,6 +59,7 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 	case !s.busy && c.measureSize():
 		return true
 	case s.busy && limit < s.floor, !s.busy && limit <= s.floor:
+		s.awaited = false
 		return false
 	case !s.busy:
 		s.floor, s.busy, s.caughtUp = limit, true, c.written
@@ -92,9 +95,11 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 // WindowBytes returns how much memory the sweep holds.
 func (c *Compaction) WindowBytes() int { return c.sweep.sweeper.WindowBytes() }
 
-// Lags reports whether this sweep has deleted too few entries beside those that were written
-// meanwhile. If it always had, old versions would pile up.
-func (c *Compaction) Lags() bool { return c.sweep.busy && c.sweep.caughtUp < c.written }
+// IsUrgent reports whether writes wait for the sweep, or it has deleted too few entries beside
+// those that were written meanwhile. If it always had, old versions would pile up.
+func (c *Compaction) IsUrgent() bool {
+	return c.sweep.awaited || c.sweep.busy && c.sweep.caughtUp < c.written
+}
 
 // intactFrom returns the lowest revision at which no version is deleted yet.
 func (s *sweep) intactFrom() kv.Revision { return max(s.floor, s.found) }

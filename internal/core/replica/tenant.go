@@ -78,7 +78,9 @@ func (a *Alarms) Refuse(now wire.Instant, from Origin, bytes int, out *Output) b
 		return true
 	case a.quotaBytes == 0 || a.usedBytes()+int64(bytes) <= a.quotaBytes:
 		return false
-	case len(a.waiting) == 0 && !a.compaction.freesSoon():
+	case a.compaction.freesSoon():
+		a.compaction.sweep.awaited = true
+	case len(a.waiting) == 0:
 		alarm := kv.Alarm{Node: a.cfg.Node, Kind: kv.AlarmNoSpace}
 		a.submit(now, Origin{}, &wire.Alarm{Op: wire.AlarmRaise, Alarm: alarm}, out)
 	}

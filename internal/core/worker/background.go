@@ -111,7 +111,7 @@ func (b *background) copyHistory(
 
 func (b *background) sweep(r *replica.Replica, priority pace.Priority) time.Duration {
 	c, own := r.Compaction(), pace.Low
-	if c.Lags() {
+	if c.IsUrgent() {
 		own = pace.High
 	}
 	if priority != own {

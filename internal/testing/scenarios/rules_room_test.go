@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -97,6 +98,49 @@ func TestLeaseOutlastsBlockedLog(t *testing.T) {
 	}
 }
 
+func (h *node) setQuota(bytes int64) {
+	next := *h.Map()
+	next.System.Epoch++
+	next.Tenants = slices.Clone(next.Tenants)
+	next.Tenants[0].Tenant = new(*next.Tenants[0].Tenant)
+	next.Tenants[0].Tenant.QuotaBytes = bytes
+	h.st.must(h.st.await(h.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+}
+
+// A busy node sweeps slowly, but not while a put waits for the room that this makes.
+func TestPutAtQuotaHurriesTheSweep(t *testing.T) {
+	prove(t, setting{nodes: 1, replicas: 1}, func(st *cluster) {
+		l := st.addTenant()
+		var pairs []string
+		for i := range 128 {
+			pairs = append(pairs, strconv.Itoa(i), "v")
+		}
+		for range 40 {
+			l.inTenant(puts(pairs...))
+		}
+		r := l.Replica(kv.FirstTenant)
+		l.setQuota(r.TenantState().Bytes)
+		keepBusy := func() {
+			for range 20 {
+				l.askTenant(gets("a"))
+			}
+			st.Wait(25 * time.Millisecond)
+		}
+		for range 4 {
+			keepBusy()
+		}
+		l.inTenant(compacts(r.Applied().Revision))
+		put := l.askTenant(puts("a", "1"))
+		for range 24 {
+			keepBusy()
+		}
+		if put.reply == nil {
+			st.Failf("the put waits for a sweep that has deleted %d", r.Load().SweptVersions)
+		}
+		st.must(st.await(put).Err)
+	})
+}
+
 func TestHigherQuotaDisarmsTenant(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		l := st.addTenant()
@@ -104,12 +148,7 @@ func TestHigherQuotaDisarmsTenant(t *testing.T) {
 		l.inTenant(worker.Request{Alarm: &wire.Alarm{Op: wire.AlarmRaise, Alarm: alarm}})
 		r := l.Replica(kv.FirstTenant)
 		st.Until("an idle shard", time.Minute, r.Idling().On)
-		next := *l.Map()
-		next.System.Epoch++
-		next.Tenants = slices.Clone(next.Tenants)
-		next.Tenants[0].Tenant = new(*next.Tenants[0].Tenant)
-		next.Tenants[0].Tenant.QuotaBytes *= 2
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+		l.setQuota(2 * kv.TenantQuotaDefault)
 		st.Until("no alarm", time.Second, func() bool { return !r.Alarms().IsFull() })
 		l.inTenant(puts("a", "1"))
 	})
