@@ -90,8 +90,9 @@ func AddUser(name string, passwordHash []byte) Change {
 		case found:
 			return t, ErrUserExists
 		}
-		return t.withUsers(slices.Insert(slices.Clone(t.Users), i,
-			User{Name: name, PasswordHash: passwordHash})), nil
+		// With the revision that it will most likely get, notePasswords needs no second copy.
+		u := User{Name: name, PasswordHash: passwordHash, PasswordRevision: t.Revision + 1}
+		return t.withUsers(slices.Concat(t.Users[:i], []User{u}, t.Users[i:])), nil
 	}
 }
 
@@ -184,7 +185,7 @@ func AddRole(name string) Change {
 		case found:
 			return t, ErrRoleExists
 		}
-		return t.withRoles(slices.Insert(slices.Clone(t.Roles), i, Role{Name: name})), nil
+		return t.withRoles(slices.Concat(t.Roles[:i], []Role{{Name: name}}, t.Roles[i:])), nil
 	}
 }
 

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -166,16 +165,7 @@ func (k *Keeper) prepare(
 // replace writes the tables, and returns their version.
 func (k *Keeper) replace(ctx context.Context, before *view, after Tables) (uint64, error) {
 	after.notePasswords(&before.tables)
-	data, err := json.Marshal(after.record(before))
-	if err != nil {
-		return 0, fmt.Errorf("users and roles: %w", err)
-	}
-	if len(after.Tenants) > 0 && after.size() > kv.RecordBytesMax &&
-		after.size() > before.tables.size() {
-		return 0, kv.Because(kv.ErrTooLarge, "users, roles and tenants may take %d KiB together",
-			kv.RecordBytesMax>>10)
-	}
-	version, err := k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
+	version, err := k.store(ctx, before, &after)
 	if err == nil {
 		k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
 	}

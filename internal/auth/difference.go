@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
+	"unsafe"
 )
 
 func userName(u *User) string     { return u.Name }
@@ -25,33 +26,49 @@ func (r *Role) equal(o *Role) bool {
 
 func equalTenants(a, b *Tenant) bool { return reflect.DeepEqual(a, b) }
 
-// unlike returns the indexes of the entries of list that other lacks, or has with other contents.
-// If the lists are not in the order of their names, it may return more, but never fewer.
-func unlike[T any](list, other []T, name func(*T) string, equal func(a, b *T) bool) (at []int) {
+// unlike returns the indexes of the entries of list that other lacks, or has with other contents,
+// and those of the entries of other that list lacks. If the lists are not in the order of their
+// names, it may return more, but never fewer.
+func unlike[T any](
+	list, other []T, name func(*T) string, equal func(a, b *T) bool,
+) (at, lacks []int) {
 	if len(list) > 0 && len(list) == len(other) && &list[0] == &other[0] {
-		return nil
+		return nil, nil
 	}
-	for i, j := 0, 0; i < len(list); {
-		switch {
-		case j < len(other) && equal(&list[i], &other[j]):
+	for i, j := 0, 0; i < len(list) || j < len(other); {
+		switch both := i < len(list) && j < len(other); {
+		case i%copiedRun == 0 && beginWithCopies(list[i:], other[j:]):
+			i, j = i+copiedRun, j+copiedRun
+		case both && equal(&list[i], &other[j]):
 			i, j = i+1, j+1
-		case j < len(other) && name(&other[j]) < name(&list[i]):
-			j++
+		case both && name(&list[i]) == name(&other[j]):
+			at, i, j = append(at, i), i+1, j+1
+		case i == len(list) || both && name(&other[j]) < name(&list[i]):
+			lacks, j = append(lacks, j), j+1
 		default:
 			at, i = append(at, i), i+1
 		}
 	}
-	return at
+	return at, lacks
+}
+
+// copiedRun is the number of entries that beginWithCopies compares.
+const copiedRun = 64
+
+// beginWithCopies reports whether two lists begin with the same bytes, pointers included. Nearly
+// all entries of changed tables are such copies, and this is far faster than comparing contents.
+func beginWithCopies[T any](a, b []T) bool {
+	memory := func(list []T) []byte {
+		return unsafe.Slice((*byte)(unsafe.Pointer(&list[0])), copiedRun*unsafe.Sizeof(list[0]))
+	}
+	return min(len(a), len(b)) >= copiedRun && bytes.Equal(memory(a), memory(b))
 }
 
 // differingNames returns those of the entries that are not the same in two lists.
 func differingNames[T any](a, b []T, name func(*T) string, equal func(a, b *T) bool) []string {
-	var names []string
-	for _, i := range unlike(a, b, name, equal) {
-		names = append(names, name(&a[i]))
-	}
-	for _, i := range unlike(b, a, name, equal) {
-		names = append(names, name(&b[i]))
+	changed, names := changesTo(a, b, name, equal)
+	for i := range changed {
+		names = append(names, name(&changed[i]))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -59,7 +76,8 @@ func differingNames[T any](a, b []T, name func(*T) string, equal func(a, b *T) b
 
 // changedUsers returns the indexes of the users that o lacks, or has with other contents.
 func (t *Tables) changedUsers(o *Tables) []int {
-	return unlike(t.Users, o.Users, userName, (*User).equal)
+	at, _ := unlike(t.Users, o.Users, userName, (*User).equal)
+	return at
 }
 
 // affectedUsers is changedUsers, and adds those whose tenant or one of whose roles differs in o.

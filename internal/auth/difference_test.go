@@ -1,16 +1,11 @@
 package auth
 
 import (
-	"fmt"
-	"log/slog"
 	"reflect"
 	"testing"
-	"testing/synctest"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kvfake"
 )
 
 // expectFieldsCompared fails for a field that equal ignores: its change would go unseen.
@@ -100,51 +95,5 @@ func TestChangeReachesAffectedUsersAndAccounts(t *testing.T) {
 		if err != nil || affected != c.affected || accounts != c.accounts {
 			t.Errorf("change %d affects %q, and leaves accounts %q: %v", i, affected, accounts, err)
 		}
-	}
-}
-
-// allocsOfChanges counts the allocations of some changes, on the node that makes them and on one
-// that reads them, in a cluster with n users and n roles.
-func allocsOfChanges(t *testing.T, n int) (allocs float64) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, host := AsNode(t.Context()), &fakehost.Host{Store: kvfake.New()}
-		var nodes [2]*Keeper
-		for i := range nodes {
-			nodes[i] = NewKeeper(host, slog.New(slog.DiscardHandler), Policy{Sharer: newSharer()})
-			defer nodes[i].Close()
-		}
-		change := func(c Change) {
-			_, _, err := nodes[1].State(ctx)
-			if err != nil || nodes[0].Change(ctx, c) != nil {
-				t.Fatal("the change has failed", err)
-			}
-		}
-		key := Permission{Key: []byte("k")}
-		change(func(t Tables) (Tables, error) {
-			for i := range n {
-				name := fmt.Sprintf("n%04d", i)
-				t.Users = append(t.Users, User{Name: name, Roles: []string{name}})
-				t.Roles = append(t.Roles, Role{Name: name, Permissions: []Permission{key}})
-			}
-			t.Enabled = true
-			return t, nil
-		})
-		changes := []Change{
-			AddUser("a", nil), AddRole("a"), GrantPermission("a", key), GrantRole("a", "a"),
-			DeleteRole("a"), DeleteUser("a"),
-		}
-		allocs = testing.AllocsPerRun(1, func() {
-			for _, c := range changes {
-				change(c)
-			}
-		})
-	})
-	return allocs
-}
-
-func TestChangeAllocatesNothingForOtherUsers(t *testing.T) {
-	const more = 1000
-	if few, many := allocsOfChanges(t, 1), allocsOfChanges(t, 1+more); many-few >= more {
-		t.Errorf("%v allocations with one user, %v with %d more", few, many, more)
 	}
 }

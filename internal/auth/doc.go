@@ -1,8 +1,8 @@
 // Package auth stores the cluster's users and roles, and authenticates and authorizes calls.
 //
 // The rules are etcd's: a user has roles, a role has permissions to read or write keys
-// and ranges, and the role root may do everything. They are one small record in the
-// system shard, which each node polls twice a second.
+// and ranges, and the role root may do everything. They are one record in the
+// system shard, to which changes are appended (record.go). Each node polls it twice a second.
 //
 //	API ── Credentials in the context ──> Guard ──> node
 //	                                        │ who is it, and may they?

@@ -25,7 +25,7 @@ func (k *Keeper) hold(
 	limited, cancel := context.WithTimeout(ctx, holdCheckMax)
 	defer cancel()
 	held, tables := *v, v.tables
-	tables.Held = users
+	tables.Held, held.wholeBytes = users, 0 // held lacks the record that would be amended
 	if held.version, err = k.replace(limited, v, tables); err != nil {
 		return v, err
 	}

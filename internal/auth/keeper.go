@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +44,6 @@ type Keeper struct {
 	policy    Policy
 	passwords *passwords
 	renewals  renewals
-	decoder   decoder
 	known     atomic.Pointer[view]
 	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
@@ -224,12 +222,8 @@ func (k *Keeper) needsMap(r kv.Record, known uint64) bool {
 	if k.host == nil || v != nil && r.Version <= known && !v.confirmed.IsZero() {
 		return false
 	}
-	record, _ := k.decoder.parse(r) // confirm has the error
-	if v != nil && r.Version <= known {
-		record = v.record
-	}
-	return k.shardMap().System.LastTenant != 0 ||
-		slices.ContainsFunc(record.Users, func(u User) bool { return u.Tenant != "" })
+	return k.shardMap().System.LastTenant != 0 || namesTenants(r.Data) ||
+		v != nil && v.namesTenants && (r.IsTail || r.Version <= known)
 }
 
 // confirm takes the result of a fetch. Fetches may end in any order: the newest record is at least
@@ -251,7 +245,7 @@ func (k *Keeper) confirm(r kv.Record, before *view, begun time.Time, number uint
 		same.confirmed, same.fetch, same.floor = begun, number, v.version
 		return k.rejoin(same), nil
 	}
-	next, err := k.newView(r)
+	next, err := k.nextView(r, before, v)
 	if err != nil {
 		return nil, err
 	}

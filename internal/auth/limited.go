@@ -22,6 +22,9 @@ func (t *Tables) IsLimited(u *User) bool {
 // limitUsers marks the users who bring a role to their tenant, as GrantRole marks those who get one
 // there. The mark stays, so that the loss of its last role gives a user no rights.
 func limitUsers(before, after *Tables) {
+	if len(after.Tenants) == 0 {
+		return
+	}
 	for _, i := range after.affectedUsers(before) {
 		u := after.Users[i]
 		if home := after.named(u.Tenant); u.Limited || home == nil || !home.HasOwnKeys() {

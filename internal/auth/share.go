@@ -36,9 +36,10 @@ func (k *Keeper) updateAccounts(v *view) {
 	if k.policy.Sharer == nil {
 		return
 	}
-	before, after := &Tables{}, &v.tables
+	// Roles have no part in shares.
+	before, after := &Tables{}, &Tables{Users: v.tables.Users, Tenants: v.tables.Tenants}
 	if old := k.known.Load(); old != nil {
-		before = &old.tables
+		before.Users, before.Tenants = old.tables.Users, old.tables.Tenants
 	}
 	shares := map[string]kv.Share{}
 	for _, i := range after.affectedUsers(before) {

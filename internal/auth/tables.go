@@ -3,8 +3,6 @@ package auth
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -143,18 +141,6 @@ func ReadTables(ctx context.Context, records kv.RecordStore) (*Tables, error) {
 	return &t, err
 }
 
-// ParseTables returns the tables of a record, which may not exist.
-func ParseTables(r kv.Record) (Tables, error) {
-	if r.Version == 0 {
-		return Tables{Revision: 1}, nil
-	}
-	var t Tables
-	if err := json.Unmarshal(r.Data, &t); err != nil {
-		return t, fmt.Errorf("%w: users and roles: %w", kv.ErrCorrupt, err)
-	}
-	return t, nil
-}
-
 // User returns a user.
 func (t *Tables) User(name string) (User, error) {
 	i, found := t.findUser(name)
@@ -179,14 +165,21 @@ func (t *Tables) Role(name string) (Role, error) {
 
 // notePasswords sets PasswordRevision for users who are new or whose password changed.
 func (t *Tables) notePasswords(before *Tables) {
-	t.Users = slices.Clone(t.Users)
+	isCopy := false
 	for _, i := range t.changedUsers(before) {
-		u := &t.Users[i]
-		old, err := before.User(u.Name)
-		if err != nil || !bytes.Equal(old.PasswordHash, u.PasswordHash) {
-			u.PasswordRevision = t.Revision
-			t.forgetSignOuts(u.Name)
+		u := t.Users[i]
+		if old, err := before.User(u.Name); err == nil &&
+			bytes.Equal(old.PasswordHash, u.PasswordHash) && u.PasswordRevision <= t.Revision {
+			continue
 		}
+		t.forgetSignOuts(u.Name)
+		if u.PasswordRevision == t.Revision {
+			continue
+		}
+		if !isCopy {
+			t.Users, isCopy = slices.Clone(t.Users), true
+		}
+		t.Users[i].PasswordRevision = t.Revision
 	}
 }
 

@@ -96,6 +96,9 @@ func (k *Keeper) prepareJoins(ctx context.Context, v *view, after *Tables) (*vie
 
 // hasNewcomers reports whether a change gives a user to a tenant with a key space of its own.
 func hasNewcomers(before, after *Tables) bool {
+	if len(after.Tenants) == 0 {
+		return false
+	}
 	return slices.ContainsFunc(after.changedUsers(before), func(i int) bool {
 		u := &after.Users[i]
 		old, _ := before.User(u.Name)

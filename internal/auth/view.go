@@ -20,6 +20,10 @@ type view struct {
 	// data is the record as it is stored, and parsed is when this node has read it.
 	data   []byte
 	parsed time.Time
+	// wholeBytes is the length of data without amendments, 0 if the record can't be amended.
+	wholeBytes int
+	// namesTenants is set if a user in data may have a tenant.
+	namesTenants bool
 	// floor is the newest version that this node has read from the system shard. It is below
 	// version in a view from a peer or from the node's note, which may be from before a recovery.
 	floor uint64
@@ -59,13 +63,48 @@ func (v *view) mapVersion() uint64 {
 }
 
 func (k *Keeper) newView(r kv.Record) (*view, error) {
-	t, err := k.decoder.parse(r)
+	t, err := ParseTables(r)
 	if err != nil {
 		return nil, err
 	}
-	v := &view{record: t, version: r.Version, data: r.Data, parsed: time.Now(), floor: r.Version}
+	v := &view{
+		record: t, version: r.Version, data: slices.Clip(r.Data), parsed: time.Now(),
+		floor: r.Version, namesTenants: namesTenants(r.Data),
+	}
+	if isOrdered(t.Users, userName) && isOrdered(t.Roles, roleName) {
+		v.wholeBytes = wholeBytes(r.Data)
+	}
 	return k.join(v, k.shardMap()), nil
 }
+
+// nextView is newView for the answer to a fetch that began with the view before. Other fetches may
+// have brought a part of its tail to last, the node's view. The data of that grows in place, so the
+// caller holds k.installing.
+func (k *Keeper) nextView(r kv.Record, before, last *view) (*view, error) {
+	if !r.IsTail {
+		return k.newView(r)
+	}
+	var tail []byte
+	had, ok := bytes.CutPrefix(last.data, before.data)
+	if ok {
+		tail, ok = bytes.CutPrefix(r.Data, had)
+	}
+	if !ok {
+		return k.newView(kv.Record{Version: r.Version, Data: slices.Concat(before.data, r.Data)})
+	}
+	t, err := last.record.amended(tail)
+	if err != nil {
+		return nil, err
+	}
+	return k.join(&view{
+		record: t, version: r.Version, data: append(last.data, tail...), parsed: time.Now(),
+		floor: r.Version, namesTenants: last.namesTenants || namesTenants(tail),
+		wholeBytes: last.wholeBytes,
+	}, k.shardMap()), nil
+}
+
+// namesTenants reports whether a user in a record, or in a tail, has a tenant.
+func namesTenants(data []byte) bool { return bytes.Contains(data, []byte(`"tenant":`)) }
 
 // join completes a view that is not published yet, and returns it.
 func (k *Keeper) join(v *view, m *placement.Map) *view {

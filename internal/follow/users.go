@@ -169,6 +169,26 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 	}
 }
 
+// ownsRecord reports whether a change of a record concerns no other cluster.
+func (s *Store) ownsRecord(r *record, name kv.RecordName) bool {
+	return name != kv.RecordAuth || !s.sharesUsers(r) ||
+		r.Mode == wire.ModePrimary && !s.isNew(r.Mode, r.Epoch)
+}
+
+// AppendRecord implements kv.RecordStore. A follower needs all users and roles to change them.
+func (s *Store) AppendRecord(
+	ctx context.Context, name kv.RecordName, version uint64, tail []byte,
+) (uint64, error) {
+	r, err := s.read(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case !s.ownsRecord(r, name):
+		return 0, errors.ErrUnsupported
+	}
+	return s.Node.AppendRecord(ctx, name, version, tail)
+}
+
 // ReplaceRecord implements kv.RecordStore. A follower changes the source's users and roles first.
 func (s *Store) ReplaceRecord(
 	ctx context.Context, name kv.RecordName, version uint64, data []byte,
@@ -177,8 +197,7 @@ func (s *Store) ReplaceRecord(
 	if err != nil {
 		return 0, err
 	}
-	if name != kv.RecordAuth || !s.sharesUsers(r) ||
-		r.Mode == wire.ModePrimary && !s.isNew(r.Mode, r.Epoch) {
+	if s.ownsRecord(r, name) {
 		return s.Node.ReplaceRecord(ctx, name, version, data)
 	}
 	own, err := s.readUsers(ctx)

@@ -2,16 +2,18 @@ package kv
 
 import "context"
 
-// Record is a small document of the cluster, such as its users and roles, stored in the
+// Record is a document of the cluster, such as its users and roles, stored in the
 // system shard.
 type Record struct {
 	// Version grows with each change. It is 0 if the record does not exist.
 	Version uint64
 	Data    []byte
+	// IsTail means that Data is only what was appended after the version that the reader knows.
+	IsTail bool
 }
 
-// RecordBytesMax bounds the data of a record.
-const RecordBytesMax = 1 << 20
+// RecordBytesMax bounds the data of a record, with all that was appended.
+const RecordBytesMax = 4 << 20
 
 // RecordName names a record.
 type RecordName uint8
@@ -34,7 +36,8 @@ const RecordUndos RecordName = 6
 
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
 type RecordStore interface {
-	// Record is a linearizable read. It omits Data if the version equals known.
+	// Record is a linearizable read. It omits Data if the version equals known, and returns a
+	// tail if there were only appends since then.
 	Record(ctx context.Context, name RecordName, known uint64) (Record, error)
 	// LocalRecord returns what this node has stored. It may be stale, and is missing on a
 	// node without the system shard.
@@ -44,5 +47,10 @@ type RecordStore interface {
 	// ErrUncertain if it may have been written.
 	ReplaceRecord(
 		ctx context.Context, name RecordName, version uint64, data []byte,
+	) (uint64, error)
+	// AppendRecord is ReplaceRecord by the data that the record has, followed by tail. It returns
+	// errors.ErrUnsupported if the caller has to replace the record instead.
+	AppendRecord(
+		ctx context.Context, name RecordName, version uint64, tail []byte,
 	) (uint64, error)
 }

@@ -34,7 +34,7 @@ type Store struct {
 	// standing is the result of Standing, alarms has the raised alarms, sorted.
 	standing kv.Standing
 	alarms   []kv.Alarm
-	records  map[kv.RecordName]kv.Record
+	records  map[kv.RecordName]record
 	// nodes are those that Status lists. lastNode is the highest ID that one ever had, if
 	// that is not in nodes.
 	nodes    []kv.NodeStatus

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -27,12 +29,20 @@ func (s *store) LocalRecord(name kv.RecordName) (r kv.Record, ok bool) {
 		keyspace.MetaKey(nil, s.tenant, keyspace.KindApplied)); err != nil {
 		return kv.Record{}, false
 	}
-	value, err := s.engine.Get(keyspace.MetaKey(nil, s.tenant, keyspace.KindRecord, byte(name)))
+	keys := keyspace.RecordSpan(s.tenant, name)
+	it, err := s.engine.NewIter(keys.Start, keys.End)
 	if err != nil {
-		return kv.Record{}, true
+		return kv.Record{}, false
 	}
-	r, err = keyspace.ParseRecord(value)
-	return r, err == nil
+	defer func() { _ = it.Close() }()
+	for on := it.First(); on; on = it.Next() {
+		part, err := keyspace.ParseRecord(it.Value())
+		if err != nil {
+			return kv.Record{}, false
+		}
+		r.Version, r.Data = part.Version, append(r.Data, part.Data...)
+	}
+	return r, it.Error() == nil
 }
 
 // HadAuth implements auth.Host.
@@ -80,8 +90,26 @@ func (s *store) ReplaceRecord(
 		return 0, fmt.Errorf("%w: a record of %d bytes, the limit is %d", kv.ErrTooLarge, len(data),
 			kv.RecordBytesMax)
 	}
+	if len(data) > feature.PreviousRecordBytesMax {
+		if err := feature.LongRecords.Check(s.Level()); err != nil {
+			return 0, kv.Because(kv.ErrTooLarge, "%v", err) // clients would repeat kv.ErrNotReady
+		}
+	}
 	r, err := s.record(ctx, &wire.RecordRequest{
 		Name: name, Version: version, Replace: true, Data: data,
+	})
+	return r.Version, err
+}
+
+// AppendRecord implements kv.RecordStore.
+func (s *store) AppendRecord(
+	ctx context.Context, name kv.RecordName, version uint64, tail []byte,
+) (uint64, error) {
+	if s.shards.Map().System.Format < feature.FormatAppends {
+		return 0, errors.ErrUnsupported
+	}
+	r, err := s.record(ctx, &wire.RecordRequest{
+		Name: name, Version: version, Replace: true, Append: true, Data: tail,
 	})
 	return r.Version, err
 }

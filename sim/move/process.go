@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -137,6 +138,10 @@ func (p *process) Record(_ context.Context, name kv.RecordName, _ uint64) (kv.Re
 		return kv.Record{Version: 1, Data: []byte(`{"enabled":true}`)}, nil
 	}
 	return kv.Record{}, nil
+}
+
+func (p *process) AppendRecord(context.Context, kv.RecordName, uint64, []byte) (uint64, error) {
+	return 0, errors.ErrUnsupported
 }
 
 func (p *process) ReplaceRecord(context.Context, kv.RecordName, uint64, []byte) (uint64, error) {

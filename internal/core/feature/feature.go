@@ -25,9 +25,14 @@ const (
 	// FormatHistories is the format of a cluster whose restore has raised the revisions, or has
 	// named the history that it continues. The previous release can't be a member of it.
 	FormatHistories = 6
+	// FormatAppends is the format of a cluster that may have appended to a record.
+	FormatAppends = 6
 	// FormatMax is the newest format that this source reads.
 	FormatMax = FormatHistories
 )
+
+// PreviousRecordBytesMax is kv.RecordBytesMax without LongRecords.
+const PreviousRecordBytesMax = 1 << 20
 
 // Feature is something that the previous release lacks. Its text says what a caller has to wait
 // for.
@@ -35,9 +40,10 @@ type Feature string
 
 // The features.
 const (
-	SignOuts  Feature = "a token can be signed out"
-	Histories Feature = "a restore can raise the revisions, or name its parent,"
-	Joins     Feature = "a user that has permissions can join a tenant"
+	SignOuts    Feature = "a token can be signed out"
+	Histories   Feature = "a restore can raise the revisions, or name its parent,"
+	Joins       Feature = "a user that has permissions can join a tenant"
+	LongRecords Feature = "users and roles can take more than 1 MiB"
 )
 
 // Check returns kv.ErrNotReady unless a cluster of a level may use the feature.

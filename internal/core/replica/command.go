@@ -35,6 +35,7 @@ import (
 //	21 map       as 13, once the cluster has had a tenant
 //	22 fence     seq uvarint, the version of a map uvarint, splits uvarint (fence.go)
 //	23 prepare   as 3, with long values, to which the effects of its outcome refer
+//	24 append    as 12, with data that follows the record's
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -67,6 +68,7 @@ const (
 	kindFence        = 22
 
 	kindPrepareValues = 23
+	kindRecordTail    = 24
 )
 
 // effect is one transaction's writes, as the log holds it.

@@ -95,7 +95,7 @@ func (r *Replica) connect() {
 	}
 	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
 	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads, compaction: r.compaction}
-	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
+	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads, clusterMap: r.clusterMap}
 	*r.following = following{
 		entryWaits: entryWaits{group: g}, reads: r.reads, locks: r.locks, feed: r.feed,
 		closing: r.closing, compaction: r.compaction, leases: r.leaseIndex,
@@ -206,6 +206,7 @@ func (r *Replica) byKind() []applier {
 		kindTenantMap:    r.clusterMap.apply,
 
 		kindPrepareValues: r.prepares.apply,
+		kindRecordTail:    r.records.apply,
 	}
 }
 

@@ -1,46 +1,86 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// records has the records of the cluster, in the system shard, and the requests to replace
+// records has the records of the cluster, in the system shard, and the requests to change
 // one.
 type records struct {
 	entryWaits
-	reads *reads
+	reads      *reads
+	clusterMap *ClusterMap
 	// stored has the records as of the last applied entry.
-	stored map[kv.RecordName]kv.Record
+	stored map[kv.RecordName]storedRecord
+}
+
+// storedRecord is a record with its tails. Its data grows in place, so it is handed out clipped.
+type storedRecord struct {
+	kv.Record
+	// earlier has the versions that were appended to since the last replacement, in order.
+	earlier []recordEnd
+}
+
+// recordEnd is the length that a record had at a version.
+type recordEnd struct {
+	version uint64
+	bytes   int
+}
+
+func (r storedRecord) with(tail kv.Record) storedRecord {
+	r.earlier = append(r.earlier, recordEnd{r.Version, len(r.Data)})
+	r.Version, r.Data = tail.Version, append(r.Data, tail.Data...)
+	return r
+}
+
+// since returns the record for a reader that knows a version, or 0.
+func (r storedRecord) since(known uint64) kv.Record {
+	i, isTail := slices.BinarySearchFunc(r.earlier, known, func(e recordEnd, version uint64) int {
+		return cmp.Compare(e.version, version)
+	})
+	switch {
+	case known == r.Version:
+		r.Data = nil
+	case isTail:
+		r.Data = r.Data[r.earlier[i].bytes:]
+	}
+	return kv.Record{Version: r.Version, Data: slices.Clip(r.Data), IsTail: isTail}
 }
 
 // recordWaitsMax is far more than operators change at a time.
 const recordWaitsMax = 64
 
 // Record returns a record as of the last applied entry. Its data must not be changed.
-func (r *Replica) Record(name kv.RecordName) kv.Record { return r.records.stored[name] }
+func (r *Replica) Record(name kv.RecordName) kv.Record { return r.records.stored[name].since(0) }
 
 // load reads the records from the engine.
 func (s *records) load() error {
-	s.stored = map[kv.RecordName]kv.Record{}
+	s.stored = map[kv.RecordName]storedRecord{}
 	return s.eachRecord(keyspace.KindRecord, func(suffix, value []byte) error {
 		r, err := keyspace.ParseRecord(value)
-		if err == nil && len(suffix) == 1 {
-			s.stored[kv.RecordName(suffix[0])] = r
+		switch {
+		case err != nil:
+		case len(suffix) == 1:
+			s.stored[kv.RecordName(suffix[0])] = storedRecord{Record: r}
+		case len(suffix) > 1:
+			s.stored[kv.RecordName(suffix[0])] = s.stored[kv.RecordName(suffix[0])].with(r)
 		}
 		return err
 	})
 }
 
-// submit returns a record, or proposes to replace it. Before the first replacement, all
-// nodes must have reported that they can apply the entry.
+// submit returns a record, or proposes to change it.
 func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest, out *Output) {
 	r := s.stored[req.Name]
 	switch {
@@ -51,10 +91,11 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 	case !s.canServe():
 		s.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 	case !req.Replace:
-		if r.Version == req.Version {
-			r.Data = nil
-		}
-		s.reads.confirm(now, from, recordResponse(r), out)
+		s.reads.confirm(now, from, recordResponse(r.since(req.Version)), out)
+	case req.Append && (req.Version == 0 || !s.mayAppend()):
+		s.fail(from, kv.Invalid("record: %d can't be appended to", req.Name), out)
+	case req.Append && req.Version == r.Version && len(r.Data)+len(req.Data) > kv.RecordBytesMax:
+		s.fail(from, kv.ErrTooLarge, out)
 	case len(s.waiting) >= recordWaitsMax:
 		s.fail(from, kv.ErrTooManyRequests, out)
 	default:
@@ -64,11 +105,17 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 	}
 }
 
+// mayAppend reports whether the map bars the releases that don't know tails.
+func (s *records) mayAppend() bool {
+	return s.cfg.Shard == kv.SystemShard &&
+		s.clusterMap.stored.System.Format >= feature.FormatAppends
+}
+
 func recordResponse(r kv.Record) *wire.Response {
 	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{Record: &r}}
 }
 
-// apply replaces a record, unless its version has changed since the proposal.
+// apply changes a record, unless its version has changed since the proposal.
 func (s *records) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	seq, req, err := decodeRecordChange(body)
 	if err != nil {
@@ -76,18 +123,39 @@ func (s *records) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	}
 	resp := &wire.Response{Code: wire.CodeConflict}
 	if s.stored[req.Name].Version == req.Version {
-		r := kv.Record{Version: e.GetIndex(), Data: req.Data}
-		s.stored[req.Name] = r
-		key := keyspace.MetaKey(nil, s.cfg.Shard, keyspace.KindRecord, byte(req.Name))
-		err = b.Set(key, keyspace.AppendRecord(nil, r))
+		isTail := e.GetData()[0] == kindRecordTail
+		r := kv.Record{Version: e.GetIndex(), Data: req.Data, IsTail: isTail}
+		err = s.put(b, req.Name, r)
 		resp = recordResponse(kv.Record{Version: r.Version})
 	}
 	s.respond(e, seq, resp)
 	return err
 }
 
+// put stores a record, or a tail of it.
+func (s *records) put(b engine.Batch, name kv.RecordName, r kv.Record) error {
+	old, keys := s.stored[name], keyspace.RecordSpan(s.cfg.Shard, name)
+	if r.IsTail {
+		s.stored[name] = old.with(r)
+		return b.Set(keyspace.RecordTailKey(s.cfg.Shard, name, r.Version),
+			keyspace.AppendRecord(nil, r))
+	}
+	s.stored[name] = storedRecord{Record: r}
+	if len(old.earlier) > 0 {
+		first := keyspace.RecordTailKey(s.cfg.Shard, name, 0)
+		if err := b.DeleteRange(first, keys.End); err != nil {
+			return err
+		}
+	}
+	return b.Set(keys.Start, keyspace.AppendRecord(nil, r))
+}
+
 func appendRecordChange(buf []byte, seq uint64, req *wire.RecordRequest) []byte {
-	buf = binary.AppendUvarint(append(buf, kindRecord), seq)
+	kind := byte(kindRecord)
+	if req.Append {
+		kind = kindRecordTail
+	}
+	buf = binary.AppendUvarint(append(buf, kind), seq)
 	buf = binary.AppendUvarint(buf, uint64(req.Name))
 	buf = binary.AppendUvarint(buf, req.Version)
 	return append(buf, req.Data...)

@@ -13,6 +13,8 @@ type RecordRequest struct {
 	Version uint64
 	Replace bool
 	Data    []byte
+	// Append, with Replace, keeps the record's data before Data. It needs feature.FormatAppends.
+	Append bool
 }
 
 // Once reports whether the request must not be sent twice: the second time, Version would
@@ -24,9 +26,11 @@ const (
 	recordRequestVersion = 2<<2 | kindUint
 	recordRequestReplace = 3<<2 | kindUint
 	recordRequestData    = 4<<2 | kindBytes
+	recordRequestAppend  = 5<<2 | kindUint
 
 	recordVersion = 1<<2 | kindUint
 	recordData    = 2<<2 | kindBytes
+	recordIsTail  = 3<<2 | kindUint
 )
 
 func appendRecordRequest(buf []byte, q *RecordRequest) []byte {
@@ -34,6 +38,7 @@ func appendRecordRequest(buf []byte, q *RecordRequest) []byte {
 	buf = appendUint(buf, recordRequestVersion, q.Version)
 	buf = appendBool(buf, recordRequestReplace, q.Replace)
 	buf = appendBytes(buf, recordRequestData, q.Data)
+	buf = appendBool(buf, recordRequestAppend, q.Append)
 	return appendEnd(buf)
 }
 
@@ -47,6 +52,8 @@ func (r *reader) recordRequest() *RecordRequest {
 			out.Version = r.uint()
 		case recordRequestReplace:
 			out.Replace = r.bool()
+		case recordRequestAppend:
+			out.Append = r.bool()
 		case recordRequestData:
 			out.Data = r.bytes()
 		default:
@@ -59,6 +66,7 @@ func (r *reader) recordRequest() *RecordRequest {
 func appendRecord(buf []byte, p *kv.Record) []byte {
 	buf = appendUint(buf, recordVersion, p.Version)
 	buf = appendBytes(buf, recordData, p.Data)
+	buf = appendBool(buf, recordIsTail, p.IsTail)
 	return appendEnd(buf)
 }
 
@@ -68,6 +76,8 @@ func (r *reader) record() *kv.Record {
 		switch tag {
 		case recordVersion:
 			out.Version = r.uint()
+		case recordIsTail:
+			out.IsTail = r.bool()
 		case recordData:
 			out.Data = r.bytes()
 		default:
