@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
@@ -58,6 +60,27 @@ func TestLongAnswers(t *testing.T) {
 			t.Errorf("%d bytes: %d keys, more: %v, count %d; want %d keys",
 				bytesMax, len(got.KVs), got.More, got.Count, want)
 		}
+	}
+}
+
+// TestPagesAsJSON: the client also reads the pages of a node that has no protobuf.
+func TestPagesAsJSON(t *testing.T) {
+	fake := kvfake.New()
+	load(t, fake, 3)
+	api := httpapi.New(fake, httpapi.Options{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Del("Accept")
+		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "limit=10000", "limit=2", 1)
+		api.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	client, err := httpclient.New(httpclient.Options{Endpoints: []string{server.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if got, err := client.Range(t.Context(), kv.RangeRequest{}); err != nil || len(got.KVs) != 3 {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 

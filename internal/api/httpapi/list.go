@@ -118,9 +118,15 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 		next.Range = after(req, resp.KVs[len(resp.KVs)-1].Key)
 		cursor = encodeCursor(&next)
 	}
-	body := kvjson.AppendPage(make([]byte, 0, resp.Size()*4/3), &req, &resp, next.Revision, cursor)
+	body := kvjson.AppendPage(make([]byte, 0, jsonBytesOf(&resp)), &req, &resp, next.Revision, cursor)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil
+}
+
+// jsonBytesOf estimates the length of a page's JSON.
+func jsonBytesOf(page *kv.RangeResponse) int {
+	const pairBytes = 100 // for names and numbers
+	return page.Size()*4/3 + pairBytes*(len(page.KVs)+1)
 }
 
 // snapshotOf returns the revision that resp was read at.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -15,6 +16,9 @@ const (
 	streamKeysMax  = 1000
 	streamBytesMax = 256 << 10
 )
+
+// streamWriteBytes is how much of a page is encoded before it is written.
+const streamWriteBytes = 64 << 10
 
 // stream answers with a range of any length, a line for each key, all at one revision.
 // It reads the first page before it sends the header, so that an early error has its
@@ -72,7 +76,9 @@ func (s *stream) next(ctx context.Context, a *api) (resp kv.RangeResponse, err e
 	if s.req.Limit > 0 {
 		page.Limit = min(streamKeysMax, s.limit)
 	}
-	s.buf = nil
+	if cap(s.buf) > streamBytesMax { // the ledger counts only the page
+		s.buf = nil
+	}
 	s.held.Release()
 	resp, s.held, err = a.readPage(ctx, page)
 	return resp, err
@@ -80,8 +86,11 @@ func (s *stream) next(ctx context.Context, a *api) (resp kv.RangeResponse, err e
 
 // send writes page and reports whether there is more to send.
 func (s *stream) send(w http.ResponseWriter, page *kv.RangeResponse) bool {
-	s.buf = make([]byte, 0, page.Size()*4/3)
+	s.buf = slices.Grow(s.buf, min(jsonBytesOf(page), 2*streamWriteBytes))
 	for i := range page.KVs {
+		if len(s.buf) >= streamWriteBytes && !s.write(w) {
+			return false
+		}
 		s.buf = kvjson.AppendKeyValue(s.buf, &page.KVs[i], s.req.KeysOnly)
 		s.buf = append(s.buf, '\n')
 	}
@@ -97,11 +106,12 @@ func (s *stream) send(w http.ResponseWriter, page *kv.RangeResponse) bool {
 	return true
 }
 
-// write sends the buffer, and reports whether the client still receives.
+// write sends and empties the buffer, and reports whether the client still receives.
 func (s *stream) write(w http.ResponseWriter) bool {
 	if _, err := w.Write(s.buf); err != nil {
 		return false
 	}
+	s.buf = s.buf[:0]
 	_ = s.rc.Flush() // a writer without a connection, as in tests, refuses
 	return true
 }
