@@ -118,7 +118,8 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 		next.Range = after(req, resp.KVs[len(resp.KVs)-1].Key)
 		cursor = encodeCursor(&next)
 	}
-	body := kvjson.AppendPage(make([]byte, 0, jsonBytesOf(&resp)), &req, &resp, next.Revision, cursor)
+	body := make([]byte, 0, jsonBytesOf(&resp))
+	body = kvjson.AppendPage(body, &req, &resp, next.Revision, cursor)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil
 }

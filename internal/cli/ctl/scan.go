@@ -285,4 +285,9 @@ func (p *tablePrinter) print(pair *kv.KeyValue) error {
 	return p.end()
 }
 
-func (p *tablePrinter) end() error { return cmp.Or(p.table.Flush(), p.out.Flush()) }
+func (p *tablePrinter) end() error {
+	if err := p.table.Flush(); err != nil {
+		return err
+	}
+	return p.out.Flush()
+}

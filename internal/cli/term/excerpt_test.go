@@ -3,7 +3,9 @@ package term
 import "testing"
 
 func FuzzExcerpt(f *testing.F) {
-	for _, text := range []string{"", "abcde", "abcdef", "abcde fg", "abcdefgh\n", "ää\xffäää", "\x00"} {
+	for _, text := range []string{
+		"", "abcde", "abcdef", "abcde fg", "abcdefgh\n", "ää\xffäää", "\x00",
+	} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
