@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,8 +27,8 @@ const (
 	extendBytes = fillBytes / 4
 )
 
-// fillZeros is never changed.
-var fillZeros = directio.Buffer(fillBytes)
+// fillZeros returns bytes that nobody changes. At init they would cost each command a collection.
+var fillZeros = sync.OnceValue(func() []byte { return directio.Buffer(fillBytes) })
 
 // segment is one file of the log. Pins are touched by the log's one writer
 // only; refs by readers.
@@ -93,7 +94,7 @@ func (s *segment) fill(offset int64) error {
 	goal := min(s.capacity, (offset+fillBytes-1)/fillBytes*fillBytes)
 	goal = max(goal, offset)
 	for s.filled < goal {
-		n, err := s.file.WriteAt(fillZeros[:min(goal-s.filled, fillBytes)], s.filled)
+		n, err := s.file.WriteAt(fillZeros()[:min(goal-s.filled, fillBytes)], s.filled)
 		if err != nil {
 			return fmt.Errorf("extend raft log %s: %w", s.path, err)
 		}
