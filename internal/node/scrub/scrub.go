@@ -32,6 +32,8 @@ const (
 	urgentFor = 5 * time.Second
 	// firstPauseMax keeps restarts from preventing all rounds of a long Interval.
 	firstPauseMax = 15 * time.Second
+	// firstCreditBytes is how much the first round reads of what was written since the start.
+	firstCreditBytes = 16 << 20
 )
 
 var (
@@ -46,8 +48,9 @@ type Scrubber struct {
 	Files func() ([]engine.File, error)
 	// Interval is the time between two rounds.
 	Interval time.Duration
-	// Rate, unless nil, makes rounds partial, but for the first and those on demand. They read the
-	// files that have changed, and of the others so many bytes a second, in turn.
+	// Rate, unless nil, makes rounds partial, but for those on demand. They read the files that
+	// have changed, and of the others so many bytes a second, in turn. The first one reads all files
+	// from before Run.
 	Rate func() int64
 	// Pause returns how long to wait after a read.
 	Pause func(bytes int, took time.Duration, urgent bool) time.Duration
@@ -56,6 +59,7 @@ type Scrubber struct {
 	// known has the files of the last round. credit is how much more the next ones may read.
 	known  map[string]knownFile
 	credit int64
+	began  time.Time
 
 	mu sync.Mutex
 	// damaged has the error of each damaged file. One that a compaction has replaced is dropped.
@@ -111,6 +115,7 @@ func (s *Scrubber) isUrgent() bool {
 
 // Run makes rounds until ctx ends.
 func (s *Scrubber) Run(ctx context.Context) {
+	s.began = time.Now()
 	for pause := min(s.Interval, firstPauseMax); ctx.Err() == nil; pause = s.Interval {
 		waiting, wake := context.WithCancel(ctx)
 		s.mu.Lock()
@@ -118,7 +123,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 		s.mu.Unlock()
 		clock.Sleep(waiting, pause)
 		if wake(); ctx.Err() == nil {
-			s.round(ctx, s.isUrgent() || s.Rate == nil || s.known == nil)
+			s.round(ctx, s.isUrgent() || s.Rate == nil)
 		}
 	}
 }
@@ -159,11 +164,15 @@ func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
 	if s.known = map[string]knownFile{}; !all {
 		s.credit = min(s.credit, 0) + s.Rate()*int64(s.Interval/time.Second)
 	}
+	if before == nil {
+		s.credit += firstCreditBytes
+	}
 	return slices.DeleteFunc(files, func(file engine.File) bool {
 		old, isKnown := before[file.Path]
 		next := knownFile{s.stampOf(file.Path), now}
 		switch {
 		case all, next.stamp == stamp{}, isKnown && next.stamp != old.stamp, s.isDamaged(file.Path):
+		case before == nil && next.stamp.nanos <= s.began.UnixNano():
 		case s.credit > 0:
 			s.credit -= file.Bytes
 		default:

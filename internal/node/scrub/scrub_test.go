@@ -85,6 +85,25 @@ func (s *store) expect(what string, within time.Duration, mib int64, isDamaged b
 	}
 }
 
+func TestFirstRoundReadsOldFilesAndFewNewOnes(t *testing.T) {
+	for written, want := range map[time.Duration]int{-time.Second: 100, time.Second: 17} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &store{t: t, Scrubber: &Scrubber{
+				FS: vfs.NewMem(), Rate: func() int64 { return 1 }, Interval: interval,
+			}}
+			s.began = time.Now().Add(-written)
+			var files []engine.File
+			for i := range 100 {
+				files = append(files, engine.File{Path: fmt.Sprint(i), Bytes: 1 << 20})
+				s.write(files[i].Path, []byte("x"))
+			}
+			if got := len(s.choose(files, false)); got != want {
+				t.Errorf("of files from %v after the start it reads %d, want %d", written, got, want)
+			}
+		})
+	}
+}
+
 func TestRoutineRoundsFindRotInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startStore(t)
