@@ -36,7 +36,10 @@ func releaseWhenIdle() {
 	var check func()
 	check = func() {
 		allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-		if metrics.Read(allocated); heap.endPeriod(allocated[0].Value.Uint64()) {
+		if metrics.Read(allocated); allocated[0].Value.Uint64()-heap.allocated < idleBytesMax {
+			trimArenas() // caches go on shrinking long after the heap's release
+		}
+		if heap.endPeriod(allocated[0].Value.Uint64()) {
 			runtime.GC() // a sync.Pool keeps its buffers through one collection
 			debug.FreeOSMemory()
 		}

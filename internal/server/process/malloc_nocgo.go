@@ -6,5 +6,6 @@ package process
 // heap.
 const usesC = false
 
-// limitArenas does nothing in a program without C's allocator.
+// These do nothing in a program without C's allocator.
 func limitArenas() {}
+func trimArenas()  {}
