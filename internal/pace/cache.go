@@ -11,12 +11,15 @@ const (
 	paysFrom = 32_000
 	// quietSeconds is how long a cache must not have paid to be halved.
 	quietSeconds = 30
+	// growthMax bounds the factor by which a cache grows at a time.
+	growthMax = 8
 )
 
-// CacheSize doubles a cache while its misses are worth saving. It halves one that is used so
-// little that nobody would notice if it missed always. The zero value begins with the least size.
+// CacheSize grows a cache while its misses are worth saving, the faster the more they cost. It
+// halves one that is used so little that nobody would notice if it missed always. The zero value
+// begins with the least size.
 type CacheSize struct {
-	// Patience is the number of seconds with many misses that pass before the one that doubles it.
+	// Patience is the number of seconds with many misses that pass before the one that grows it.
 	Patience int
 
 	bytes int64
@@ -35,7 +38,7 @@ func (c *CacheSize) EndSecond(use CacheUse, least, most int64) int64 {
 	}
 	switch {
 	case c.missing > c.Patience:
-		c.bytes *= 2
+		c.bytes *= min(1+use.Missed/paysFrom, growthMax)
 		c.missing, c.seconds, c.used = 0, 0, 0
 	case c.seconds < quietSeconds:
 	case c.used < quietSeconds*paysFrom:

@@ -22,6 +22,7 @@ func TestCacheSize(t *testing.T) {
 		{"a long list", 1, CacheUse{Saved: quietSeconds * paysFrom}, most},
 		{"few hits", 2 * quietSeconds, CacheUse{Saved: paysFrom - 1}, most / 4},
 		{"idle", 10 * quietSeconds, CacheUse{}, least},
+		{"nothing but misses", 2, CacheUse{Missed: 30 * paysFrom}, least * growthMax * growthMax},
 	} {
 		var got int64
 		for range c.seconds {
