@@ -226,7 +226,7 @@ func (n *Node) run() {
 	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
-	n.running.Go(n.space.run)
+	n.running.Go(func() { n.space.run(n.ticker) })
 	n.running.Go(n.comparer.run)
 	n.running.Go(n.sizeCaches)
 	n.running.Go(n.clearMendedAlarms)

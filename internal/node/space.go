@@ -11,7 +11,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
-	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -58,7 +57,7 @@ type measurement struct {
 }
 
 const (
-	// spacePause is the time between two measurements.
+	// spacePause is the time between two measurements, unless the node is quiet.
 	spacePause = 200 * time.Millisecond
 	// flushPause is the time between two flushes while the quota is exceeded. Only a flush tells
 	// the engine how much space deletions free, and how well new data is compressed.
@@ -115,17 +114,18 @@ func (m *measurement) reason() string {
 }
 
 // run checks the disk until the node stops.
-func (s *space) run() {
-	for i := 0; ; i++ {
+func (s *space) run(ticker *ticker) {
+	for flushed := (time.Time{}); ; {
 		if err := s.dir.CheckPresent(); err != nil {
 			s.fail(err)
 		}
 		s.measureLag()
 		m := s.update()
-		if m.overQuota() && m.level == health.RoomAmple && i%int(flushPause/spacePause) == 0 {
+		if m.overQuota() && m.level == health.RoomAmple && time.Since(flushed) >= flushPause {
+			flushed = time.Now()
 			_ = s.engine.Flush() // an engine whose flush fails stops the node
 		}
-		if !sched.AwaitBeat(s.stopping, spacePause) {
+		if !ticker.awaitChore(s.stopping, spacePause) {
 			return
 		}
 	}

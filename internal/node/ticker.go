@@ -16,23 +16,43 @@ const quietTicks = 20
 // halves its wake-ups, and the heartbeats of all its shards share their messages.
 type ticker struct {
 	interval time.Duration
-	// unwritten counts the ticks since the last write. stirred ends the wait of a quiet node.
+	// unwritten counts the ticks since the last write.
 	unwritten atomic.Int64
-	stirred   chan struct{}
+	// stirred ends the wait of a quiet node in await, and choreStirred that in awaitChore.
+	stirred, choreStirred chan struct{}
 }
 
 func newTicker(interval time.Duration) *ticker {
-	return &ticker{interval: interval, stirred: make(chan struct{}, 1)}
+	return &ticker{
+		interval: interval, stirred: make(chan struct{}, 1), choreStirred: make(chan struct{}, 1),
+	}
 }
 
 // noteWrite may be called by any goroutine.
 func (t *ticker) noteWrite() {
-	if t.unwritten.Swap(0) >= quietTicks {
+	if t.unwritten.Swap(0) < quietTicks {
+		return
+	}
+	for _, stirred := range [...]chan struct{}{t.stirred, t.choreStirred} {
 		select {
-		case t.stirred <- struct{}{}:
+		case stirred <- struct{}{}:
 		default:
 		}
 	}
+}
+
+// awaitChore is sched.AwaitBeat for the one chore that follows writes. A quiet node does it only
+// once a second, and at its next write.
+func (t *ticker) awaitChore(ctx context.Context, period time.Duration) bool {
+	if t.unwritten.Load() >= quietTicks {
+		period = time.Second
+	}
+	select {
+	case <-sched.Beat(period):
+	case <-t.choreStirred:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 // await returns how many ticks are due, or 0 if ctx ends first. A stall adds none.
