@@ -84,7 +84,7 @@ func NewCachePool(bounds CacheBounds) *CachePool { return &CachePool{bounds: bou
 func (p *CachePool) Limit(bytesMax int) {
 	if bytesMax < p.bounds.BytesMax {
 		for _, r := range p.members {
-			r.old = nil
+			r.old = pointTable{}
 		}
 	}
 	p.bounds.BytesMax = bytesMax
@@ -107,8 +107,8 @@ func (p *CachePool) makeRoom(bytes int) {
 	}
 	p.youngBytes = 0
 	p.members = slices.DeleteFunc(p.members, func(r *PointCache) bool {
-		r.young, r.old, r.bytes = nil, r.young, 0
-		r.member = len(r.old) > 0
+		r.young, r.old, r.bytes = pointTable{}, r.young, 0
+		r.member = r.old.len() > 0
 		return !r.member
 	})
 }

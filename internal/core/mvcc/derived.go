@@ -1,7 +1,7 @@
 package mvcc
 
 import (
-	"cmp"
+	"bytes"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
@@ -46,8 +46,12 @@ func (d *Derived) Applied(rev kv.Revision, writes []Write) {
 	for i := range writes {
 		w := &writes[i]
 		d.points.pool.written.add(w)
-		v := d.points.write(inFlight(w, rev))
+		v := inFlight(w, rev)
+		lasting := d.points.write(v)
 		if in := d.ranges.find(w.Key); in != nil {
+			if lasting != nil {
+				v.key, v.Value, v.lasting = bytes.Clone(v.key), lasting, true
+			}
 			d.ranges.write(in, v)
 		}
 		switch {
@@ -181,10 +185,10 @@ func (d *Derived) lookup(
 	if d == nil {
 		return v, false, false
 	}
-	if e := d.points.find(key); e != nil && e.v.mod <= at && !(withValue && e.v.bare) {
-		e.read = e.read || withValue
-		d.points.pool.use.Saved += readCost(cost.Seek, &e.v)
-		return e.v, e.found, true
+	if e := d.points.find(key); e != nil && e.mod <= at && !(withValue && e.bare) {
+		e.read, v = e.read || withValue, e.version(key)
+		d.points.pool.use.Saved += readCost(cost.Seek, &v)
+		return v, e.found, true
 	}
 	v, found, known = d.ranges.lookup(key, at)
 	if known = known && !(withValue && v.bare); known {
@@ -205,9 +209,9 @@ func (d *Derived) peek(key []byte, mod kv.Revision) (v version, known bool) {
 	if d == nil {
 		return v, false
 	}
-	e := cmp.Or(d.points.young[string(key)], d.points.old[string(key)])
-	if e == nil || !e.found || e.v.mod != mod {
+	e := d.points.peek(key)
+	if e == nil || !e.found || e.mod != mod {
 		return v, false
 	}
-	return e.v, true
+	return e.version(bytes.Clone(key)), true
 }

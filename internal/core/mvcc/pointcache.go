@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
 )
@@ -15,109 +16,96 @@ import (
 // A put needs the previous revisions, but not the value. So long values are cached only for keys
 // that are read, and so are all but the shortest once there is an old generation.
 type PointCache struct {
-	young, old map[string]*pointEntry
+	// A key is in at most one of them.
+	young, old pointTable
 	pool       *CachePool
 	// bytes is the size of young. member is true if the pool lists this cache.
 	bytes  int
 	member bool
 }
 
-// pointEntry is a key's newest version; found is false if it never had one. read means
-// that its value was read or, unless that is long, an earlier one.
-type pointEntry struct {
-	v           version
-	found, read bool
-}
-
 // pointOverhead estimates a key's overhead beside its bytes.
-const pointOverhead = 160
+const pointOverhead = 112
 
 func (c *PointCache) clear() {
 	c.grow(-c.bytes)
-	c.young, c.old = nil, nil
+	c.young, c.old = pointTable{}, pointTable{}
 }
 
-func (c *PointCache) len() int { return len(c.young) + len(c.old) }
+func (c *PointCache) len() int { return c.young.len() + c.old.len() }
 
-// write updates a cached key. It returns v, with the cached value if there is one, to share it.
-func (c *PointCache) write(v version) version {
+// write updates a cached key. It returns the value of v that lasts, if the cache has one.
+func (c *PointCache) write(v version) (lasting []byte) {
 	if e := c.find(v.key); e != nil {
-		if own := c.replace(e, v); !own.bare {
-			return own
-		}
-	} else if len(v.Value) > cost.LongValueBytes {
+		return c.set(e, v, true, e.read, e.read && len(v.Value) <= cost.LongValueBytes)
+	}
+	if len(v.Value) > cost.LongValueBytes {
 		c.learn(v, true, false) // the engine can't read its revisions without the value
 	}
-	return v
+	return nil
 }
 
 // find returns the cached entry of key and moves it to the young generation.
 func (c *PointCache) find(key []byte) *pointEntry {
-	if e, ok := c.young[string(key)]; ok {
+	if c.len() == 0 {
+		return nil
+	}
+	hash := hashOf(key)
+	if e := c.young.get(hash, key); e != nil {
 		return e
 	}
-	e, ok := c.old[string(key)]
-	if ok {
-		delete(c.old, string(key))
-		c.add(e)
+	if e, ok := c.old.take(hash, key); ok {
+		return c.add(hash, key, e)
 	}
-	return e
+	return nil
+}
+
+// peek is find, but does not count as a use.
+func (c *PointCache) peek(key []byte) *pointEntry {
+	hash := hashOf(key)
+	return cmp.Or(c.young.get(hash, key), c.old.get(hash, key))
 }
 
 // learn caches the engine's version of key, or that it has none. read means that its value
 // was needed.
 func (c *PointCache) learn(v version, found, read bool) {
-	v = c.withOwnValue(v, read)
-	v.key = bytes.Clone(v.key)
-	c.forget(v.key)
-	c.add(&pointEntry{v: v, found: found, read: read})
-}
-
-// replace caches a copy of a new version in a young entry, and returns the copy.
-func (c *PointCache) replace(e *pointEntry, v version) version {
-	read := e.read && len(v.Value) <= cost.LongValueBytes
-	v = c.withOwnValue(v, e.read)
-	v.key = e.v.key
-	c.grow(len(v.Value) - len(e.v.Value))
-	*e = pointEntry{v: v, found: true, read: read}
-	c.pool.makeRoom(0)
-	return v
-}
-
-// withOwnValue returns a version with a value that lasts, or with none if that is too long.
-// read means that this value, or an earlier one, was read.
-func (c *PointCache) withOwnValue(v version, read bool) version {
-	unreadMax := cost.LongValueBytes
-	if len(c.old) > 0 {
-		unreadMax = pointOverhead
+	e := c.find(v.key)
+	if e == nil {
+		e = c.add(hashOf(v.key), v.key, pointEntry{})
 	}
-	if n := len(v.Value); n > c.pool.valueBytesMax() || n > unreadMax && !read {
+	c.set(e, v, found, read, read)
+}
+
+// set gives a young entry a version, and returns the value that it keeps. wasRead means that this
+// value, or an earlier one, was read.
+func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) []byte {
+	unreadMax := cost.LongValueBytes
+	if c.old.len() > 0 {
+		unreadMax = unreadValueBytesMax
+	}
+	if n := len(v.Value); n > c.pool.valueBytesMax() || n > unreadMax && !wasRead {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {
-		v.Value, v.lasting = bytes.Clone(v.Value), true
+		v.Value = bytes.Clone(v.Value)
 	}
-	return v
+	c.grow(len(v.Value) - len(e.Value))
+	e.Version, e.mod, e.bare, e.found, e.read = v.Version, v.mod, v.bare, found, read
+	c.pool.makeRoom(0)
+	return v.Value
 }
 
-func (c *PointCache) forget(key []byte) {
-	if e, ok := c.young[string(key)]; ok {
-		c.grow(-e.size())
-		delete(c.young, string(key))
-	}
-	delete(c.old, string(key))
-}
+// unreadValueBytesMax is the longest value that a full cache keeps although nobody has read it.
+const unreadValueBytesMax = 160
 
-func (c *PointCache) add(e *pointEntry) {
-	c.pool.makeRoom(e.size())
+func (c *PointCache) add(hash uint32, key []byte, e pointEntry) *pointEntry {
+	size := len(key) + len(e.Value) + pointOverhead
+	c.pool.makeRoom(size)
 	if !c.member {
 		c.member, c.pool.members = true, append(c.pool.members, c)
 	}
-	if c.young == nil {
-		c.young = make(map[string]*pointEntry, len(c.old))
-	}
-	c.grow(e.size())
-	c.young[string(e.v.key)] = e
+	c.grow(size)
+	return c.young.add(hash, key, e)
 }
 
 // grow notes that the young generation has so many more bytes.
@@ -125,5 +113,3 @@ func (c *PointCache) grow(bytes int) {
 	c.bytes += bytes
 	c.pool.youngBytes += bytes
 }
-
-func (e *pointEntry) size() int { return len(e.v.key) + len(e.v.Value) + pointOverhead }

@@ -2,8 +2,10 @@ package mvcc
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
@@ -64,7 +66,7 @@ func TestPointCacheIsBounded(t *testing.T) {
 	r := caching(CacheBounds{BytesMax: bytesMax}, kv.FirstRevision)
 	for i := range 1000 {
 		r.points.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
-		if n := len(r.points.young) + len(r.points.old); n > 101 {
+		if n := r.points.len(); n > 101 {
 			t.Fatalf("%d keys are remembered, 100 fit", n)
 		}
 		if _, _, known := r.lookup([]byte("00000000"), newest, true); !known {
@@ -76,7 +78,7 @@ func TestPointCacheIsBounded(t *testing.T) {
 	}
 	r.points.learn(version{key: []byte("00000000")}, true, false)
 	r.points.learn(version{key: []byte("00000000")}, true, false)
-	if n := len(r.points.young) + len(r.points.old); n > 101 {
+	if n := r.points.len(); n > 101 {
 		t.Errorf("%d keys after keeping one again", n)
 	}
 }
@@ -121,8 +123,8 @@ func TestPointCacheResetForgetsAll(t *testing.T) {
 	for _, key := range keys {
 		r.points.learn(version{key: []byte(key)}, true, false)
 	}
-	if len(r.points.young) == 0 || len(r.points.old) == 0 {
-		t.Fatalf("%d keys are young and %d old", len(r.points.young), len(r.points.old))
+	if r.points.young.len() == 0 || r.points.old.len() == 0 {
+		t.Fatalf("%d keys are young and %d old", r.points.young.len(), r.points.old.len())
 	}
 	r.Reset(kv.Range{}, 9)
 	for _, key := range keys {
@@ -132,6 +134,31 @@ func TestPointCacheResetForgetsAll(t *testing.T) {
 	}
 	if r.points.bytes != 0 || r.seesNewest(8) || !r.seesNewest(9) {
 		t.Errorf("after Reset: %d bytes, through %v", r.points.bytes, r.through)
+	}
+}
+
+// Two keys with the same hash displace each other, and neither gets the other's version.
+func TestPointCacheTellsKeysOfOneHashApart(t *testing.T) {
+	seen, rng := map[uint32][]byte{}, rand.New(rand.NewPCG(1, 1))
+	var a, b []byte
+	for b == nil {
+		a = binary.AppendUvarint(nil, rng.Uint64())
+		b, seen[hashOf(a)] = seen[hashOf(a)], a
+	}
+	for _, ages := range []bool{false, true} {
+		r := caching(roomy, kv.FirstRevision)
+		r.points.learn(version{key: a, mod: 2}, true, false)
+		if ages {
+			r.points.pool.makeRoom(roomy.BytesMax)
+		}
+		r.points.learn(version{key: b, mod: 3}, true, false)
+		r.points.write(version{key: a, mod: 4})
+		r.points.write(version{key: b, mod: 5})
+		for key, want := range map[string]kv.Revision{string(a): 4, string(b): 5} {
+			if v, _, known := r.lookup([]byte(key), newest, false); known && v.mod != want {
+				t.Errorf("%q is at %v, want %v", key, v.mod, want)
+			}
+		}
 	}
 }
 

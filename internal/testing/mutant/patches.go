@@ -104,20 +104,20 @@ var patches = []Patch{
 	},
 	{
 		"internal/core/mvcc/pointcache.go",
-		"func (c *PointCache) write(v version) version {\n",
-		`func (c *PointCache) write(v version) version {
+		"func (c *PointCache) write(v version) (lasting []byte) {\n",
+		`func (c *PointCache) write(v version) (lasting []byte) {
 	if changes++; mutant.Is(mutant.StaleRecent) && changes%8 == 0 {
-		return v
+		return nil
 	}
 `,
 	},
 	{
 		"internal/core/mvcc/pointcache.go",
-		"// pointEntry is a key",
+		"// pointOverhead estimates",
 		`// changes counts for a bug that misses some.
 var changes int
 
-// pointEntry is a key`,
+// pointOverhead estimates`,
 	},
 	{
 		"internal/core/rangestat/changes.go",
