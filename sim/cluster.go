@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -239,6 +240,9 @@ func (c *cluster) build() {
 	var err error
 	if c.shards, err = layout.Build(); err != nil {
 		c.failf("layout: %v", err)
+	}
+	if !c.cfg.Upgrade && c.cfg.Seed%2 == 0 { // so that clients may append to records
+		c.shards.System.Format = feature.FormatAppends
 	}
 	if c.founding = c.shards; c.cfg.Faults.Remap > 0 {
 		c.founding = c.mapChanges.shiftedMap(c.shards.Version())

@@ -3,7 +3,9 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/feature"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -12,11 +14,28 @@ import (
 type RecordOp struct {
 	Request  wire.RecordRequest
 	Response *kv.Record
+	// Known is the data that the client has for the version of its request.
+	Known []byte
+}
+
+// whole returns the data that a write stores, or that the client has after a read.
+func (o *RecordOp) whole() []byte {
+	switch req := &o.Request; {
+	case req.Append:
+		return slices.Concat(o.Known, req.Data)
+	case req.Replace:
+		return req.Data
+	case o.Response.IsTail || o.Response.Version == req.Version:
+		return slices.Concat(o.Known, o.Response.Data)
+	}
+	return o.Response.Data
 }
 
 func (o *RecordOp) String() string {
 	text := fmt.Sprintf("record: read, known is %d", o.Request.Version)
-	if o.Request.Replace {
+	if o.Request.Append {
+		text = fmt.Sprintf("record: append %q to %d", o.Request.Data, o.Request.Version)
+	} else if o.Request.Replace {
 		text = fmt.Sprintf("record: replace %d by %q", o.Request.Version, o.Request.Data)
 	}
 	if r := o.Response; r != nil {
@@ -25,14 +44,17 @@ func (o *RecordOp) String() string {
 	return text
 }
 
-// drawRecord returns an operation that reads a record, or replaces the last version
+// drawRecord returns an operation that reads a record, or replaces or appends to the last version
 // that the client saw.
 func (w *alarmClient) drawRecord() *Op {
 	req := wire.RecordRequest{Name: kv.RecordAuth, Version: w.record.Version}
 	if w.c.chance(0.5) {
-		req.Replace, req.Data = true, fmt.Appendf(nil, "%d", w.c.nextOp())
+		id := w.c.nextOp()
+		req.Replace, req.Data = true, fmt.Appendf(nil, "%d;", id)
+		req.Append = id%4 != 0 && req.Version != 0 && !w.c.id.IsTenant() &&
+			w.c.shards.System.Format >= feature.FormatAppends
 	}
-	return &Op{Record: &RecordOp{Request: req}}
+	return &Op{Record: &RecordOp{Request: req, Known: w.record.Data}}
 }
 
 // seeRecord remembers the record in an answer. After a failure it forgets the record,
@@ -43,7 +65,7 @@ func (w *alarmClient) seeRecord(op *Op) {
 	case op.Err != nil:
 		w.record = kv.Record{}
 	default:
-		w.record = *op.Record.Response
+		w.record = kv.Record{Version: op.Record.Response.Version, Data: op.Record.whole()}
 	}
 }
 
@@ -63,7 +85,7 @@ func (c *checker) checkRecords() error {
 			continue
 		}
 		req := &op.Record.Request
-		written[string(req.Data)] = op
+		written[string(op.Record.whole())] = op
 		if op.Outcome() != Done {
 			continue
 		}
@@ -91,7 +113,7 @@ var errRecord = errors.New("a record is wrong")
 // checkRecordOp checks the answer to one operation.
 func checkRecordOp(op *Op, ops []*Op, written map[string]*Op) error {
 	req, resp := &op.Record.Request, op.Record.Response
-	if data := string(resp.Data); !req.Replace && resp.Version != req.Version {
+	if data := string(op.Record.whole()); !req.Replace && resp.Version != req.Version {
 		by := written[data]
 		switch {
 		case by == nil:

@@ -21,6 +21,10 @@ func recordOp(known uint64, data string, version uint64, answer string, err erro
 func TestCheckerOfRecords(t *testing.T) {
 	first, second := recordOp(0, "a", 3, "", nil), recordOp(3, "b", 5, "", nil)
 	perhaps := recordOp(3, "b", 0, "", kv.ErrUncertain)
+	appended, tail, gap := recordOp(3, "b", 5, "", nil), recordOp(3, "", 5, "b", nil),
+		recordOp(0, "", 5, "b", nil)
+	appended.Record.Request.Append, tail.Record.Response.IsTail = true, true
+	appended.Record.Known, tail.Record.Known = []byte("a"), []byte("a")
 	for name, c := range map[string]struct {
 		ops   []*Op
 		sound bool
@@ -36,6 +40,8 @@ func TestCheckerOfRecords(t *testing.T) {
 		"replaced backward": {[]*Op{recordOp(7, "c", 7, "", nil)}, false},
 		"perhaps":           {[]*Op{first, perhaps, recordOp(0, "", 5, "b", nil)}, true},
 		"perhaps not":       {[]*Op{first, perhaps, recordOp(0, "", 3, "a", nil)}, true},
+		"appended":          {[]*Op{first, appended, recordOp(0, "", 5, "ab", nil), tail}, true},
+		"only the tail":     {[]*Op{first, appended, gap}, false},
 		"refused": {
 			[]*Op{recordOp(0, "a", 0, "", kv.ErrConflict), recordOp(0, "", 3, "a", nil)}, false,
 		},
