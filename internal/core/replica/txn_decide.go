@@ -246,7 +246,7 @@ func (d *decisions) applyPart(b engine.Batch, h *txnLocks, rev kv.Revision, effe
 	if err != nil {
 		return err
 	}
-	d.deposits.drop(h.deposits...)
+	d.deposits.spend(h.deposits, rev, effect)
 	for _, p := range parts {
 		if err := d.applyWrites(b, rev+kv.Revision(p.Offset), p.Part); err != nil {
 			return err

@@ -51,7 +51,7 @@ type txnLocks struct {
 	// it is applied.
 	deciding bool
 	waiting  []Origin
-	// deposits are the IDs of those of its values that this leader had as deposits.
+	// deposits has the ID of each of its values, zero unless this leader had it as a deposit.
 	deposits []wire.TxnID
 	// clear is set once a committed transaction deletes the locked range in parts.
 	clear *rangeClear

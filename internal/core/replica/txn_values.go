@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -20,12 +21,20 @@ type deposits struct {
 type deposit struct {
 	data  []byte
 	until wire.Instant
+	// isSpare is set if a batch has committed without the value.
+	isSpare bool
 }
+
+// spareFor is how long a spare value is kept. Its transaction may be in the next batch.
+const spareFor = wire.Instant(time.Second)
 
 func (d *deposits) submit(now wire.Instant, from Origin, req *wire.Deposit, out *Output) {
 	spans := make([]kv.Range, len(req.Values))
 	for i := range spans {
 		spans[i] = kv.PointRange(req.Values[i].Key)
+	}
+	if d.bytes >= d.cfg.Bounds.QueueBytesMax {
+		d.dropIf(func(v deposit) bool { return v.isSpare })
 	}
 	switch {
 	case !d.covers(spans):
@@ -39,36 +48,66 @@ func (d *deposits) submit(now wire.Instant, from Origin, req *wire.Deposit, out 
 	}
 	for _, v := range req.Values {
 		d.bytes += len(v.Data) - len(d.byID[v.ID].data)
-		d.byID[v.ID] = deposit{v.Data, now + wire.Instant(req.Timeout)}
+		d.byID[v.ID] = deposit{data: v.Data, until: now + wire.Instant(req.Timeout)}
 	}
 	d.answer(from, &wire.Response{Outcome: &wire.Outcome{}}, out)
 }
 
-// valuesOf returns the values of a Prepare for its record, and the IDs of those that are deposited.
-// These stay until it commits, since a batch that is aborted runs again.
+// valuesOf returns the values of a Prepare for its record, and their IDs, which are zero unless
+// they are deposited. These stay until it commits, since a batch that is aborted runs again.
 func (d *deposits) valuesOf(asked []wire.Value) (values [][]byte, ids []wire.TxnID) {
 	for _, v := range asked {
 		if v.ID != (wire.TxnID{}) {
-			v.Data, ids = d.byID[v.ID].data, append(ids, v.ID)
+			v.Data = d.byID[v.ID].data
 		}
-		values = append(values, v.Data)
+		values, ids = append(values, v.Data), append(ids, v.ID)
 	}
 	return values, ids
 }
 
-func (d *deposits) drop(ids ...wire.TxnID) {
+// spend drops the values of a Prepare that its effect writes, and marks the others as spare. The
+// effect has been checked.
+func (d *deposits) spend(ids []wire.TxnID, rev kv.Revision, effect []byte) {
+	if len(ids) == 0 || len(d.byID) == 0 {
+		return
+	}
+	parts, _ := decodePart(rev, effect)
+	for _, p := range parts {
+		for _, w := range p.Writes {
+			if w.Prepared != 0 {
+				d.drop(ids[w.Prepared-1])
+			}
+		}
+	}
 	for _, id := range ids {
-		d.bytes -= len(d.byID[id].data)
-		delete(d.byID, id)
+		if v, ok := d.byID[id]; ok {
+			v.isSpare = true
+			d.byID[id] = v
+		}
+	}
+}
+
+func (d *deposits) drop(id wire.TxnID) {
+	d.bytes -= len(d.byID[id].data)
+	delete(d.byID, id)
+}
+
+func (d *deposits) dropIf(isDone func(deposit) bool) {
+	for id, v := range d.byID {
+		if isDone(v) {
+			d.drop(id)
+		}
 	}
 }
 
 func (d *deposits) tick(now wire.Instant, _ *Output) {
 	for id, v := range d.byID {
-		if now >= v.until {
-			d.drop(id)
+		if v.isSpare {
+			v.until = min(v.until, now+spareFor)
+			d.byID[id] = v
 		}
 	}
+	d.dropIf(func(v deposit) bool { return now >= v.until })
 }
 
 func (d *deposits) stepDown(*Output) { d.byID, d.bytes = nil, 0 }

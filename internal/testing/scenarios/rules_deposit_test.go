@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -81,6 +83,28 @@ func TestDepositsAreSentAgain(t *testing.T) {
 		}
 		st.succeedWithin(time.Second, ops)
 		h.expectLongPairs(5)
+	})
+}
+
+// A compare with the revision of a write of its own batch waits for the next batch. Its values wait
+// too, or it would lose its place in the queue.
+func TestDepositsOutlastABatchThatLeavesThemOut(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		st.Drop = func(l *sim.Message) bool {
+			if r := l.Response; r != nil && r.Text == txn.ErrNoValues.Error() {
+				st.Failf("a transaction is returned: %s", r.Text)
+			}
+			return false
+		}
+		h, reqs := st.coordinator(), longPairs(8)
+		for _, req := range reqs {
+			req.Txn.Success = append(req.Txn.Success, puts("a", "hot").Txn.Success...)
+			req.Txn.Compares = []kv.Compare{
+				{Key: []byte("a"), Target: kv.CompareMod, Relation: kv.Less, Number: 1 << 20},
+			}
+		}
+		st.succeedWithin(time.Second, h.askAll(reqs))
+		h.expectLongPairs(8)
 	})
 }
 
