@@ -3,9 +3,9 @@ package admission
 // Budget bounds the memory that callers hold, of all resources together. 0 is no bound.
 type Budget struct {
 	// Bytes is for the resources that are memory, and must be at least the size of each. The
-	// overhead leaves them less, down to half.
+	// overhead leaves them less.
 	Bytes int64
-	// OverheadBytes is for connections, streams, calls and watches.
+	// OverheadBytes is for connections, streams, calls and watches. It must be below Bytes.
 	OverheadBytes int64
 }
 
@@ -48,10 +48,12 @@ func (g *budget) overhead() (bytes int64) {
 }
 
 // taken returns the part of Bytes that goes to the overhead, and to the requests in the ports.
+// These leave half of it, since they wait for the other kinds.
 func (g *budget) taken() int64 {
 	reads, _ := g.ports[readPort].limiter.Live() // whose bytes are those of answers
 	writes, written := g.ports[writePort].limiter.Live()
-	return min(g.overhead()+(reads+writes)*requestBytes+written*writeCopies, g.Bytes/2)
+	overhead, requests := g.overhead(), (reads+writes)*requestBytes+written*writeCopies
+	return max(min(overhead+requests, g.Bytes/2), min(overhead, g.OverheadBytes))
 }
 
 // freeFor returns what the budget has left for a book, in that book's unit.

@@ -11,7 +11,7 @@ const mib = 1 << 20
 
 // budgeted returns a ledger with a budget of 64 MiB, of which each kind may have 56.
 func budgeted() *Ledger {
-	l := NewLedger(Config{Budget: Budget{Bytes: 64 * mib, OverheadBytes: 32 * mib}})
+	l := NewLedger(Config{Budget: Budget{Bytes: 64 * mib, OverheadBytes: 48 * mib}})
 	for r := range memories {
 		l.SetSize(r, 56*mib)
 	}
@@ -105,8 +105,8 @@ func TestOverheadLeavesLess(t *testing.T) {
 		streams := l.Open(ctx, Streams)
 		streams.Set(10_000)
 		first := l.Open(ctx, Answers)
-		if first.Try(33*mib) || !first.Try(mib) {
-			t.Error("streams should take half of the budget, and no more")
+		if first.Try(17*mib) || !first.Try(mib) {
+			t.Error("streams should take their part of the budget, and no more")
 		}
 		isGranted := awaiting(ctx, l.Open(ctx, Answers), 40*mib)
 		streams.Release()
@@ -133,10 +133,10 @@ func TestOverheadHasOneBound(t *testing.T) {
 		for h := l.Open(loud, r); h.Try(1); {
 		}
 	}
-	if got := l.budget.overhead(); got < 30*mib || got > 33*mib {
+	if got := l.budget.overhead(); got < 46*mib || got > 49*mib {
 		t.Errorf("they take %d MiB", got/mib)
 	}
-	l.Open(loud, Streams).Set(1000)
+	l.Open(loud, Streams).Set(1500)
 	quiet, _ := dial(t, l, "b:1")
 	if l.Open(loud, Calls).Try(1) || !l.Open(quiet, Calls).Try(1) {
 		t.Error("beyond the bound, only a caller that holds little should get more")

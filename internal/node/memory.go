@@ -131,18 +131,20 @@ const (
 func budgetOf(memoryBytes int64) admission.Budget {
 	const smallCachesBytes = 48 << 20 // by which those of a small node exceed three eighths
 	besideCaches := memoryBytes/8*5 - smallCachesBytes
-	return admission.Budget{
-		Bytes:         max(min(besideCaches, (memoryBytes-baseBytes)/10*7), memoryBytes/4),
-		OverheadBytes: max(memoryBytes-overheadBaseBytes, memoryBytes/6),
-	}
+	bytes := max(min(besideCaches, (memoryBytes-baseBytes)/10*7), memoryBytes/4)
+	overhead := max(memoryBytes-overheadBaseBytes, memoryBytes/6)
+	return admission.Budget{Bytes: bytes, OverheadBytes: min(overhead, mostOf(bytes))}
 }
 
-// sizeLedger sets the bounds of a ledger. No kind of memory may take the last ninth of the budget.
+// mostOf returns what one kind of use may take of a budget. The last ninth is for the others.
+func mostOf(budgetBytes int64) int64 { return budgetBytes / 9 * 8 }
+
+// sizeLedger sets the bounds of a ledger.
 func sizeLedger(l *admission.Ledger, memoryBytes int64) {
 	for resource, divisor := range ledgerDivisors {
 		most := l.Size(resource)
 		if memoryBytes > 0 {
-			most = min(most, budgetOf(memoryBytes).Bytes/9*8)
+			most = min(most, mostOf(budgetOf(memoryBytes).Bytes))
 		}
 		l.SetSize(resource, shareOf(memoryBytes, divisor, most))
 	}

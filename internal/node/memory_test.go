@@ -62,6 +62,9 @@ func TestBudgetFits(t *testing.T) {
 		if caches+budget > memory {
 			t.Errorf("of %d bytes, caches take %d and callers %d", memory, caches, budget)
 		}
+		if overhead := budgetOf(memory).OverheadBytes; overhead >= budget {
+			t.Errorf("of a budget of %d, the overhead may take %d", budget, overhead)
+		}
 		l := admission.NewLedger(admission.Config{})
 		sizeLedger(l, memory)
 		for r := admission.Messages; r <= admission.Events; r++ {
