@@ -169,7 +169,7 @@ func (s *watcher) sendEvents(resp *kv.WatchResponse) bool {
 				panic(http.ErrAbortHandler)
 			}
 		}
-		return kvjson.AppendEvent(buf, e)
+		return kvjson.AppendEvent(buf, e, s.drainAmidValue)
 	}
 	s.events.Add(float64(len(events)))
 	s.buf = s.buf[:0]
@@ -199,6 +199,14 @@ func (s *watcher) drain(buf []byte) []byte {
 		s.buf = buf[:0]
 	}
 	return s.buf
+}
+
+// drainAmidValue is a kvjson.Drain.
+func (s *watcher) drainAmidValue(buf []byte) []byte {
+	if buf = s.drain(buf); buf == nil {
+		panic(http.ErrAbortHandler)
+	}
+	return buf
 }
 
 // sendProgress sends that the client has all events up to revision. A watch from a

@@ -136,7 +136,7 @@ func (w *watchCommand) print(out io.Writer, resp *kv.WatchResponse) error {
 			break
 		}
 		if w.output.Value == term.OutputJSON {
-			text = append(kvjson.AppendEvent(text, &resp.Events[i]), '\n')
+			text = append(kvjson.AppendEvent(text, &resp.Events[i], nil), '\n')
 		} else {
 			text = w.appendRow(text, &resp.Events[i], decodes)
 		}

@@ -39,20 +39,38 @@ const hex = "0123456789abcdef"
 // AppendField appends a JSON member with the value b. Unless b is valid UTF-8, it uses
 // base64 and adds _base64 to the name.
 func AppendField(dst []byte, name string, b []byte) []byte {
-	dst = append(dst, '"')
-	dst = append(dst, name...)
-	if utf8.Valid(b) {
-		return AppendString(append(dst, `":`...), b)
-	}
-	dst = append(dst, `_base64":"`...)
-	dst = base64.StdEncoding.AppendEncode(dst, b)
-	return append(dst, '"')
+	return appendField(dst, name, b, nil)
 }
+
+// Drain may write out and empty a buffer, and returns it. It is called between the pieces of a long
+// value, so that its JSON is never whole in memory. It may be nil.
+type Drain func(buf []byte) []byte
+
+// pieceBytes is a multiple of three, so the base64 of a piece has no padding.
+const pieceBytes = 12 << 10
+
+func appendField(dst []byte, name string, b []byte, drain Drain) []byte {
+	dst = append(append(dst, '"'), name...)
+	encode := appendEscaped
+	if !utf8.Valid(b) {
+		dst, encode = append(dst, "_base64"...), appendBase64
+	}
+	dst = append(dst, `":"`...)
+	for ; drain != nil && len(b) > pieceBytes; b = b[pieceBytes:] {
+		dst = drain(encode(dst, b[:pieceBytes]))
+	}
+	return append(encode(dst, b), '"')
+}
+
+func appendBase64(dst, b []byte) []byte { return base64.StdEncoding.AppendEncode(dst, b) }
 
 // AppendString appends b, which is valid UTF-8, as a JSON string. Only what
 // JSON forbids is escaped.
 func AppendString(dst, b []byte) []byte {
-	dst = append(dst, '"')
+	return append(appendEscaped(append(dst, '"'), b), '"')
+}
+
+func appendEscaped(dst, b []byte) []byte {
 	done := 0
 	for i, c := range b {
 		if c >= 0x20 && c != '"' && c != '\\' {
@@ -73,6 +91,5 @@ func AppendString(dst, b []byte) []byte {
 			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
 		}
 	}
-	dst = append(dst, b[done:]...)
-	return append(dst, '"')
+	return append(dst, b[done:]...)
 }

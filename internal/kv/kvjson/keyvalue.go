@@ -45,14 +45,14 @@ func (j *KeyValue) Decode() (kv.KeyValue, error) {
 // AppendKeyValue appends the JSON of pair to dst, without its value if
 // keysOnly is set.
 func AppendKeyValue(dst []byte, pair *kv.KeyValue, keysOnly bool) []byte {
-	return append(appendPair(append(dst, '{'), pair, keysOnly), '}')
+	return append(appendPair(append(dst, '{'), pair, keysOnly, nil), '}')
 }
 
 // appendPair appends the members of AppendKeyValue's object.
-func appendPair(dst []byte, pair *kv.KeyValue, keysOnly bool) []byte {
-	dst = AppendField(dst, "key", pair.Key)
+func appendPair(dst []byte, pair *kv.KeyValue, keysOnly bool, drain Drain) []byte {
+	dst = appendField(dst, "key", pair.Key, drain)
 	if !keysOnly {
-		dst = AppendField(append(dst, ','), "value", pair.Value)
+		dst = appendField(append(dst, ','), "value", pair.Value, drain)
 	}
 	dst = append(dst, `,"create_revision":`...)
 	dst = strconv.AppendInt(dst, int64(pair.CreateRevision), 10)

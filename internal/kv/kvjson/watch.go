@@ -62,16 +62,16 @@ func (j *Event) Decode() (kv.Event, error) {
 }
 
 // AppendEvent appends the JSON of event to dst.
-func AppendEvent(dst []byte, event *kv.Event) []byte {
+func AppendEvent(dst []byte, event *kv.Event, drain Drain) []byte {
 	if event.Deleted {
-		dst = AppendField(append(dst, `{"type":"delete",`...), "key", event.KV.Key)
+		dst = appendField(append(dst, `{"type":"delete",`...), "key", event.KV.Key, drain)
 		dst = append(dst, `,"mod_revision":`...)
 		dst = strconv.AppendInt(dst, int64(event.KV.ModRevision), 10)
 	} else {
-		dst = appendPair(append(dst, `{"type":"put",`...), &event.KV, false)
+		dst = appendPair(append(dst, `{"type":"put",`...), &event.KV, false, drain)
 	}
 	if event.Prev != nil {
-		dst = AppendKeyValue(append(dst, `,"prev":`...), event.Prev, false)
+		dst = append(appendPair(append(dst, `,"prev":{`...), event.Prev, false, drain), '}')
 	}
 	return append(dst, '}')
 }

@@ -1,6 +1,7 @@
 package kvjson_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"math/rand/v2"
@@ -126,7 +127,26 @@ func FuzzMessage(f *testing.F) {
 func changes(revision kv.Revision, events []kv.Event) (text []byte) {
 	last := kvjson.AppendChanges(nil, revision, events, func(part []byte, e *kv.Event) []byte {
 		text = append(text, part...)
-		return kvjson.AppendEvent(part[:0], e)
+		return kvjson.AppendEvent(part[:0], e, nil)
 	})
 	return append(text, last...)
+}
+
+func TestLongEventIsDrainedInPieces(t *testing.T) {
+	text, binary := bytes.Repeat([]byte("é\n"), 100_000), bytes.Repeat([]byte{0xff}, 300_001)
+	e := kv.Event{
+		KV:   kv.KeyValue{Key: []byte("k"), Value: text},
+		Prev: &kv.KeyValue{Key: []byte("k"), Value: binary},
+	}
+	var written []byte
+	rest := kvjson.AppendEvent(nil, &e, func(buf []byte) []byte {
+		written = append(written, buf...)
+		return buf[:0]
+	})
+	if cap(rest) > 64<<10 {
+		t.Errorf("the buffer has grown to %d bytes", cap(rest))
+	}
+	if !bytes.Equal(append(written, rest...), kvjson.AppendEvent(nil, &e, nil)) {
+		t.Error("the pieces differ from the whole")
+	}
 }
