@@ -7,5 +7,5 @@ package process
 const usesC = false
 
 // These do nothing in a program without C's allocator.
-func limitArenas() {}
-func trimArenas()  {}
+func limitArenas(int64) {}
+func trimArenas()       {}

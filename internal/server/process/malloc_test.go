@@ -24,7 +24,7 @@ func TestLimitArenas(t *testing.T) {
 	const variable = "MIRUVOR_TEST_ARENAS"
 	switch os.Getenv(variable) {
 	case "limited":
-		limitArenas()
+		limitArenas(0)
 		fallthrough
 	case "free":
 		readOnThreads(t)

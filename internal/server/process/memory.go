@@ -29,12 +29,11 @@ const (
 // the whole server, including the engine's memory outside of Go's heap. cacheBytes is what
 // the user has set aside for each node's cache, and no part of the share.
 func shareMemory(nodes int, cacheBytes int64) (int64, error) {
-	limitArenas()
 	if os.Getenv("GOGC") == "" {
 		paceCollector()
 	}
 	limit := memoryLimit()
-	if limit == 0 {
+	if limitArenas(limit); limit == 0 {
 		return 0, nil
 	}
 	each, err := besideCache(limit/int64(nodes), cacheBytes)
