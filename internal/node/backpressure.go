@@ -8,13 +8,9 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// Limits for the bytes that wait for the node's log, over all shards. From
-// logBehindBytes on, the leaders on this node propose no writes. From logFullBytes on,
-// the node also accepts no entries from other leaders.
-const (
-	logBehindBytes = 16 << 20
-	logFullBytes   = 64 << 20
-)
+// While logBehindBytes wait for the node's log, over all shards, its leaders propose no writes.
+// From backlogBytes on, the node also accepts no entries from other leaders.
+const logBehindBytes = 16 << 20
 
 // updateBackpressure pauses writes while the engine or the log is behind. Otherwise
 // commits would block on the engine, and with them the thread, which also sends
@@ -26,7 +22,7 @@ func (t *thread) updateBackpressure() {
 	lag, waiting := engine.Lag(space.engineLag.Load()), t.node.writer.Waiting()
 	t.worker.Replicas().SetStrained(lag >= engine.Strained)
 	t.pressure.Store(uint32(t.worker.Replicas().Pressure()))
-	t.shedding = waiting >= logFullBytes
+	t.shedding = int(waiting) >= backlogBytes(t.node.cfg.MemoryBytes)
 	pause := waiting >= logBehindBytes || lag == engine.Behind
 	if pause != t.writesPaused {
 		t.writesPaused = pause

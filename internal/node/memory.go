@@ -161,6 +161,13 @@ func pendingWriteBytes(memoryBytes int64) int64 {
 	return min(shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax), spare)
 }
 
+// backlogBytes returns how much may wait for one peer, and for the log. The least is more than the
+// longest message counts in a peer's queue.
+func backlogBytes(memoryBytes int64) int {
+	const divisor, least, most = 12, 20 << 20, 64 << 20
+	return int(max(shareOf(memoryBytes, divisor, most), least))
+}
+
 // A watch takes about watchBytes. A node allows watchesMin however little memory it has.
 const (
 	watchBytes = 2 << 10

@@ -187,7 +187,10 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Listener: listener,
 		Dial:     n.cfg.hooks.dial,
 		Plain:    n.cfg.Cluster.Plain, ReusePort: n.cfg.ReusePort, Source: n.cfg.Source,
-		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
+		Limits: transport.Limits{
+			InboundMax:    inboundMax(n.cfg.FilesMax, len(n.nodes())),
+			QueueBytesMax: backlogBytes(n.cfg.MemoryBytes),
+		},
 		Formats: peerFormats,
 		Handler: handler{n},
 		Timing:  transport.TimingFor(n.cfg.Timers),
