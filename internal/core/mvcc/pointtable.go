@@ -11,7 +11,7 @@ import (
 // pointTable is one generation of a PointCache. Only its values are objects of their own, so the
 // garbage collector does next to nothing for a key. The zero value is empty.
 type pointTable struct {
-	// places has the index of an entry by the hash of its key. A key displaces one of the same hash.
+	// places has the index of an entry by the hash of its key. One key displaces another.
 	places  map[uint32]uint32
 	entries []pointEntry
 	// keys has the keys of all entries, one after the other.

@@ -49,8 +49,8 @@ type Scrubber struct {
 	// Interval is the time between two rounds.
 	Interval time.Duration
 	// Rate, unless nil, makes rounds partial, but for those on demand. They read the files that
-	// have changed, and of the others so many bytes a second, in turn. The first one reads all files
-	// from before Run.
+	// have changed, and of the others so many bytes a second, in turn. The first round reads all
+	// files from before Run.
 	Rate func() int64
 	// Pause returns how long to wait after a read.
 	Pause func(bytes int, took time.Duration, urgent bool) time.Duration

@@ -98,7 +98,7 @@ func TestFirstRoundReadsOldFilesAndFewNewOnes(t *testing.T) {
 				s.write(files[i].Path, []byte("x"))
 			}
 			if got := len(s.choose(files, false)); got != want {
-				t.Errorf("of files from %v after the start it reads %d, want %d", written, got, want)
+				t.Errorf("of files from %v after the start it reads %d, not %d", written, got, want)
 			}
 		})
 	}
