@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,10 @@ type leader struct {
 type unused struct{ kv.Tenant }
 
 func (l *leader) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, false }
+
+func (l *leader) AppendRecord(context.Context, kv.RecordName, uint64, []byte) (uint64, error) {
+	return 0, errors.ErrUnsupported
+}
 
 func (l *leader) Tenant(context.Context, kv.ShardID) (kv.Tenant, error) { return l, nil }
 
