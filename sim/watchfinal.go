@@ -42,10 +42,14 @@ func (c *tenant) lastResponses() {
 	}
 }
 
-// runWatchers runs the cluster until done holds for all watchers.
+// runWatchers runs the cluster until done holds for all watchers. Each delivery gets a round trip
+// on top, since a node without a replica polls the history a few events at a time.
 func (c *tenant) runWatchers(what string, done func(*watcher) bool) {
 	limit := c.cfg.stretch(15 * time.Second)
-	for end := c.now + Time(limit); ; c.runFor(20 * time.Millisecond) {
+	for end, had := c.now+Time(limit), c.delivered(); ; c.runFor(20 * time.Millisecond) {
+		if has := c.delivered(); has > had {
+			end, had = end+Time(c.cfg.Distance.RoundTrip), has
+		}
 		var late strings.Builder
 		for _, w := range c.watchers {
 			if w.audience == nil || !done(w) {
@@ -59,6 +63,17 @@ func (c *tenant) runWatchers(what string, done func(*watcher) bool) {
 			c.failf("waited %v in vain for %s:%s", limit, what, late.String())
 		}
 	}
+}
+
+// delivered returns a number that rises whenever a watch delivers an event.
+func (c *tenant) delivered() (sum kv.Revision) {
+	for _, w := range c.watchers {
+		for _, open := range w.open {
+			_, last := open.reached()
+			sum += last
+		}
+	}
+	return sum
 }
 
 // status describes a watcher, for a failure's text.
