@@ -91,8 +91,8 @@ type limiterSlot struct {
 }
 
 // slot returns the slot for a request to a shard.
-func (l *shardLimiters) slot(shard kv.ShardID, req *worker.Request) limiterSlot {
-	s := l.shardSlot(shard, req)
+func (l *shardLimiters) slot(shard kv.ShardID, req *worker.Request, shape *kv.Shape) limiterSlot {
+	s := l.shardSlot(shard, req, shape)
 	if s.node = &l.node; req.Txn != nil {
 		s.writeBytes = s.bytes
 	}
@@ -102,7 +102,9 @@ func (l *shardLimiters) slot(shard kv.ShardID, req *worker.Request) limiterSlot 
 // shardSlot returns the slot in the shard's limiter. Requests that are cheap or rare
 // and must work under any load have none: renewing and revoking leases, maintenance,
 // and deletes to free disk space.
-func (l *shardLimiters) shardSlot(shard kv.ShardID, req *worker.Request) limiterSlot {
+func (l *shardLimiters) shardSlot(
+	shard kv.ShardID, req *worker.Request, shape *kv.Shape,
+) limiterSlot {
 	at := l.all()[shard]
 	switch {
 	case at == nil:
@@ -116,7 +118,7 @@ func (l *shardLimiters) shardSlot(shard kv.ShardID, req *worker.Request) limiter
 	case req.Range != nil:
 		return limiterSlot{limiter: at.reads, bytes: at.ranges.get(), estimate: &at.ranges}
 	case req.Txn != nil:
-		return limiterSlot{limiter: at.writes, bytes: req.Shape.Bytes}
+		return limiterSlot{limiter: at.writes, bytes: shape.Bytes}
 	case req.Lease != nil && req.Lease.Op == wire.LeaseGrant:
 		return limiterSlot{limiter: at.writes}
 	}

@@ -166,10 +166,10 @@ func TestNodeLimiter(t *testing.T) {
 	for _, test := range []struct{ valueBytes, most int }{
 		{0, nodeRequestsMax}, {1 << 20, 64},
 	} {
-		put := worker.Request{Txn: &kv.TxnRequest{}, Shape: kv.Shape{Bytes: test.valueBytes}}
+		put := worker.Request{Txn: &kv.TxnRequest{}}
 		var admitted []limiterSlot
 		admit := func(shard kv.ShardID, req *worker.Request) error {
-			slot := limiters.slot(shard, req)
+			slot := limiters.slot(shard, req, &kv.Shape{Bytes: test.valueBytes})
 			err := slot.admit(shard, false)
 			if err == nil {
 				admitted = append(admitted, slot)
@@ -381,7 +381,7 @@ func TestEstimatesOfRanges(t *testing.T) {
 	answer := func(req *worker.Request) {
 		t.Helper()
 		for range 100 {
-			slot := l.slot(1, req)
+			slot := l.slot(1, req, nil)
 			if err := slot.admitOrWait(t.Context(), 1, req, time.Second); err != nil {
 				t.Fatal(err)
 			}
@@ -392,13 +392,13 @@ func TestEstimatesOfRanges(t *testing.T) {
 	room.Charge(1 << 30)
 	answer(short)
 	room.Charge(-1 << 30)
-	if got := l.slot(1, list).bytes; got != rangeBytesAtFirst {
+	if got := l.slot(1, list, nil).bytes; got != rangeBytesAtFirst {
 		t.Errorf("after short ranges a list counts with %d bytes", got)
 	}
 
 	answer(list)
 	waits := admission.ForList(t.Context())
-	slot := l.slot(1, list)
+	slot := l.slot(1, list, nil)
 	if slot.mayRetry(t.Context(), list) {
 		t.Error("a list that can't wait is tried again")
 	}

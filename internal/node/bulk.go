@@ -7,7 +7,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -16,8 +15,10 @@ const shortTxnOps = 16
 
 // admitBulk queues a bulk transaction for up to the request timeout, or half of the
 // client's time. end is as that of admission.Bulk, and nil for other transactions.
-func (s *store) admitBulk(ctx context.Context, req *worker.Request) (end func(bool), err error) {
-	keys := keysOfBulk(req, s.routes())
+func (s *store) admitBulk(
+	ctx context.Context, req *kv.TxnRequest, shape *kv.Shape,
+) (end func(bool), err error) {
+	keys := keysOfBulk(req, shape, s.routes())
 	if keys == 0 {
 		return nil, nil
 	}
@@ -30,11 +31,11 @@ func (s *store) admitBulk(ctx context.Context, req *worker.Request) (end func(bo
 
 // keysOfBulk returns how many keys and ranges a bulk transaction names: one that is not short, and
 // takes locks in several shards. For any other it returns 0.
-func keysOfBulk(req *worker.Request, m *placement.Map) int {
-	if len(m.Shards) == 1 || req.Shape.Ops <= shortTxnOps {
+func keysOfBulk(req *kv.TxnRequest, shape *kv.Shape, m *placement.Map) int {
+	if len(m.Shards) == 1 || shape.Ops <= shortTxnOps {
 		return 0
 	}
-	reads, writes := mvcc.Footprint(req.Txn)
+	reads, writes := mvcc.Footprint(req)
 	if len(writes) == 0 {
 		return 0
 	}

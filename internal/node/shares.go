@@ -64,26 +64,26 @@ func (n *Node) announceActivity() {
 
 // awaitTurn waits until it is the turn of a request's caller. The turn may be nil.
 func awaitTurn(
-	ctx context.Context, shard kv.ShardID, req *worker.Request,
+	ctx context.Context, shard kv.ShardID, req *worker.Request, shape *kv.Shape,
 ) (*admission.Turn, error) {
 	account := admission.AccountOf(ctx)
 	if req.Range == nil && req.Txn == nil && req.Lease == nil || !account.TakesTurns() {
 		return nil, nil
 	}
-	w := workOf(req)
+	w := workOf(req, shape)
 	w.Shard, w.Vital = shard, w.Vital || kv.IsContinuation(ctx)
 	return account.AwaitTurn(ctx, w)
 }
 
 // workOf describes a range, a transaction or a request about leases.
-func workOf(req *worker.Request) admission.Work {
+func workOf(req *worker.Request, shape *kv.Shape) admission.Work {
 	switch r := req.Range; {
 	case req.Lease != nil:
 		isVital := req.Lease.Op == wire.LeaseKeepAlive || req.Lease.Op == wire.LeaseRevoke
 		return admission.Work{Kind: admission.Control, Vital: isVital}
 	case req.Txn != nil:
-		w := admission.Work{Bytes: int64(req.Shape.Bytes), Ops: int64(req.Shape.Ops)}
-		if req.Shape.Writes {
+		w := admission.Work{Bytes: int64(shape.Bytes), Ops: int64(shape.Ops)}
+		if shape.Writes {
 			w.Kind = admission.Write
 		}
 		return w

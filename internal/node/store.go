@@ -109,13 +109,13 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	shard := s.routes().Locate(firstKey(&req)).ID
-	call := worker.Request{Txn: &req, Shape: shape}
+	call := worker.Request{Txn: &req}
 	if len(s.routes().Shards) > 1 && shape.PutValueBytes >= wire.LongValueBytes {
 		call.DirectBytes = wire.LongValueBytes
 	}
-	r, err := s.doAt(ctx, shard, call)
+	r, err := s.doShaped(ctx, shard, call, &shape)
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
-		r, err = s.doAt(ctx, shard, worker.Request{Txn: &req, Shape: shape, Clears: true})
+		r, err = s.doShaped(ctx, shard, worker.Request{Txn: &req, Clears: true}, &shape)
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
@@ -177,17 +177,24 @@ const localReadBytes = 2 << 10
 func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
+	return s.doShaped(ctx, shard, req, nil)
+}
+
+// doShaped is doAt for any request. Only a transaction has a shape.
+func (s *store) doShaped(
+	ctx context.Context, shard kv.ShardID, req worker.Request, shape *kv.Shape,
+) (worker.Reply, error) {
 	if req.Map == nil {
 		req.Tenant, req.Routed, shard = s.tenant, kv.RouteOf(ctx), cmp.Or(s.tenant, shard)
 	}
-	slot, began := s.limiters.slot(shard, &req), time.Now()
-	if err := s.admit(ctx, shard, &req, &slot); err != nil {
+	slot, began := s.limiters.slot(shard, &req, shape), time.Now()
+	if err := s.admit(ctx, shard, &req, shape, &slot); err != nil {
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= localReadBytes
 	r, err := s.doAdmitted(ctx, shard, &req, &slot)
 	if errors.Is(err, kv.ErrTooManyRequests) && slot.mayRetry(ctx, &req) &&
-		s.admit(ctx, shard, &req, &slot) == nil {
+		s.admit(ctx, shard, &req, shape, &slot) == nil {
 		r, err = s.doAdmitted(ctx, shard, &req, &slot)
 	}
 	s.measured.observeReply(&req, &r, err)
@@ -206,10 +213,10 @@ func (s *store) doAt(
 
 // admit takes a request through the node's gate. Unless it fails, the slot must be released.
 func (s *store) admit(
-	ctx context.Context, shard kv.ShardID, req *worker.Request, slot *limiterSlot,
+	ctx context.Context, shard kv.ShardID, req *worker.Request, shape *kv.Shape, slot *limiterSlot,
 ) (err error) {
-	if slot.turn, err = awaitTurn(ctx, shard, req); err == nil && req.Txn != nil {
-		slot.endBulk, err = s.admitBulk(ctx, req)
+	if slot.turn, err = awaitTurn(ctx, shard, req, shape); err == nil && req.Txn != nil {
+		slot.endBulk, err = s.admitBulk(ctx, req.Txn, shape)
 	}
 	if err == nil {
 		if err = slot.admitOrWait(ctx, shard, req, s.cfg.RequestTimeout); err != nil {

@@ -100,9 +100,7 @@ type Request struct {
 	// Routed is the version of the map that has chosen Tenant for a client: see kv.WithRoute.
 	Routed uint64
 	Txn    *kv.TxnRequest
-	// Shape is that of Txn, for the node's limits. The worker does not read it.
-	Shape kv.Shape
-	Range *kv.RangeRequest
+	Range  *kv.RangeRequest
 	// Versions asks the shard of its first key for a page.
 	Versions *wire.ListVersions
 	// Compact raises the compaction floor of the cluster.
