@@ -227,10 +227,12 @@ func TestRemediesOfRefusedClaims(t *testing.T) {
 			func(l *landlord) {
 				root, _ := l.signIn("root")
 				must(l.PutRole(root, kvjson.Role{Name: "large"}))
-				grant := &pb.AuthRoleGrantPermissionRequest{
-					Name: "large", Perm: &authpb.Permission{Key: make([]byte, 750<<10)},
+				for i := range 4 { // in base64 they nearly fill the record
+					grant := &pb.AuthRoleGrantPermissionRequest{
+						Name: "large", Perm: &authpb.Permission{Key: make([]byte, 765<<10+i)},
+					}
+					must(pb.NewAuthClient(l.conn).RoleGrantPermission(root, grant))
 				}
-				must(pb.NewAuthClient(l.conn).RoleGrantPermission(root, grant))
 			},
 			func(l *landlord) { must(0, l.DeleteRole(l.t.Context(), "large")) },
 		},
