@@ -48,7 +48,7 @@ func (g *budget) overhead() (bytes int64) {
 }
 
 // taken returns the part of Bytes that goes to the overhead, and to the requests in the ports.
-// These leave half of it, since they wait for the other kinds.
+// The requests raise it to half of Bytes at most, since they wait for the other kinds.
 func (g *budget) taken() int64 {
 	reads, _ := g.ports[readPort].limiter.Live() // whose bytes are those of answers
 	writes, written := g.ports[writePort].limiter.Live()

@@ -11,7 +11,8 @@ import (
 // pointTable is one generation of a PointCache. Only its values are objects of their own, so the
 // garbage collector does next to nothing for a key. The zero value is empty.
 type pointTable struct {
-	// places has the index of an entry by the hash of its key. One key displaces another.
+	// places has the index of an entry by the hash of its key. Of two keys with one hash, the later
+	// displaces the earlier.
 	places  map[uint32]uint32
 	entries []pointEntry
 	// keys has the keys of all entries, one after the other.
