@@ -44,7 +44,7 @@ func summarize(answers []kv.StatusAnswer) Summary {
 			case n.Condition == StateDown:
 				r.Silent = true // its leader may not have noticed yet
 			case r.Learner && n.State != StateUnreachable:
-				r.Silent = false // it can'c answer before it has its snapshot
+				r.Silent = false // it can't answer before it has its snapshot
 			}
 		}
 		shard.NoMajority = shard.lacksMajority(answers)
