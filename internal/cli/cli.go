@@ -17,6 +17,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -42,7 +43,8 @@ func MainWith(prepare func(*node.Config)) int {
 	ctx, stop := term.UntilSignal(context.Background())
 	defer stop()
 	out, errs := term.Escaping(os.Stdout), term.Escaping(os.Stderr)
-	return runRoot(ctx, newRoot(prepare), calledAs(os.Args), os.Stdin, out, errs)
+	args := calledAs(os.Args)
+	return runRoot(ctx, newRoot(prepare, args...), args, os.Stdin, out, errs)
 }
 
 func runRoot(
@@ -69,7 +71,8 @@ From a terminal:    miruvor put, get, del, scan, txn, watch, lease, status`
 const exitText = `Exit codes: 0 done, 1 an error, 2 wrong usage, 3 no such key or lease, or a
 condition that does not hold, 130 interrupted.`
 
-func newRoot(prepare func(*node.Config)) *cobra.Command {
+// newRoot returns the tree of commands. It may leave out those that args don't call.
+func newRoot(prepare func(*node.Config), args ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "miruvor",
 		Short:         "A distributed, sharded, strictly serializable key-value store",
@@ -91,10 +94,11 @@ func newRoot(prepare func(*node.Config)) *cobra.Command {
 		return unknownCommand(cmd, args[0])
 	}
 	root.AddGroup(&cobra.Group{ID: term.GroupServer, Title: "Servers:"})
-	root.AddCommand(newDemo(), newStart(prepare), newEtcd(prepare), newConfig(), newShell(),
-		newVersion(), newMan())
-	offline.AddCommands(root)
-	ctl.AddCommands(root)
+	if !ctl.AddCommands(root, cmp.Or(args...)) {
+		root.AddCommand(newDemo(), newStart(prepare), newEtcd(prepare), newConfig(), newShell(),
+			newVersion(), newMan())
+		offline.AddCommands(root)
+	}
 	root.SetFlagErrorFunc(explainFlag)
 	addAliases(root)
 	settings.TolerateForms(root)

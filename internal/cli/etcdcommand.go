@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/server"
@@ -211,11 +211,11 @@ func (s *startCommand) note(text string, facts ...any) {
 	s.notes = append(s.notes, startNote{text, facts})
 }
 
-var flagName = regexp.MustCompile(`--[a-z][a-z-]+`)
+var flagName = lazy.Regexp(`--[a-z][a-z-]+`)
 
 // withEtcdsFlags replaces the flags in a text by etcd's names for them.
 func withEtcdsFlags(text string) string {
-	return flagName.ReplaceAllStringFunc(text, func(name string) string {
+	return flagName().ReplaceAllStringFunc(text, func(name string) string {
 		return "--" + cmp.Or(etcdflags.FlagOf(name[2:]), name[2:])
 	})
 }

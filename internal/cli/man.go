@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/server"
 )
 
@@ -107,7 +107,7 @@ func (p *page) linef(format string, args ...any) { fmt.Fprintf(p, format+"\n", a
 // text adds the paragraphs of a help text. Indented lines and columns stay unchanged.
 func (p *page) text(text string) {
 	for paragraph := range strings.SplitSeq(strings.Trim(text, "\n"), "\n\n") {
-		if isLaidOut.MatchString(paragraph) {
+		if isLaidOut().MatchString(paragraph) {
 			p.linef(".PP\n.nf\n%s\n.fi", roff(paragraph))
 		} else {
 			p.linef(".PP\n%s", roff(paragraph))
@@ -115,7 +115,7 @@ func (p *page) text(text string) {
 	}
 }
 
-var isLaidOut = regexp.MustCompile(`(?m)^[ \t]|\S {3}`)
+var isLaidOut = lazy.Regexp(`(?m)^[ \t]|\S {3}`)
 
 // flags adds the flags in two columns, like the help, which separates them by three
 // spaces or more.
@@ -133,7 +133,7 @@ func (p *page) flags(usages string) {
 // roff escapes text for the formatter. Dashes stay searchable and can be copied.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
-	return startsRequest.ReplaceAllString(text, `\&$0`)
+	return startsRequest().ReplaceAllString(text, `\&$0`)
 }
 
-var startsRequest = regexp.MustCompile(`(?m)^[.']`)
+var startsRequest = lazy.Regexp(`(?m)^[.']`)

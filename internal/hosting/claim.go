@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/tenancy"
 	"github.com/miruvor/miruvor/internal/event"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/versions"
 )
@@ -129,13 +129,13 @@ func prefixFlag(prefix []byte) string {
 	switch {
 	case len(prefix) == 0:
 		return ""
-	case plainPrefix.Match(prefix):
+	case plainPrefix().Match(prefix):
 		return " --prefix " + string(prefix)
 	}
 	return fmt.Sprintf(" --hex --prefix %x", prefix)
 }
 
-var plainPrefix = regexp.MustCompile(`^[\w/.:-]+$`)
+var plainPrefix = lazy.Regexp(`^[\w/.:-]+$`)
 
 // Before the pause, a claim catches up until a round is short, or for so many rounds.
 const (

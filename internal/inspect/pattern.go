@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // Patterns select the keys that fit one of them. The zero value selects all.
@@ -22,7 +23,7 @@ const (
 )
 
 // patternPart is a wildcard, an escaped character or plain text.
-var patternPart = regexp.MustCompile(`(?s)/\*\*/|\*+|\?|\\.|/|[^*?\\/]+|\\`)
+var patternPart = lazy.Regexp(`(?s)/\*\*/|\*+|\?|\\.|/|[^*?\\/]+|\\`)
 
 var wildcards = map[string]string{"/**/": "/(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
 
@@ -56,7 +57,7 @@ func ParsePatterns(list []string) (p Patterns, err error) {
 func translate(pattern string) (expression, prefix string) {
 	var out strings.Builder
 	isPlain := true
-	for _, part := range patternPart.FindAllString(pattern, -1) {
+	for _, part := range patternPart().FindAllString(pattern, -1) {
 		if strings.HasPrefix(part, "**") {
 			part = "**"
 		}

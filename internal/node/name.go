@@ -2,18 +2,19 @@ package node
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // nameBytesMax leaves room for a node's addresses in its hello.
 const nameBytesMax = 1024
 
 // plainName matches the names that are fit for paths, lists and labels without quotes.
-var plainName = regexp.MustCompile(`^[\w-][\w.-]{0,63}$`)
+var plainName = lazy.Regexp(`^[\w-][\w.-]{0,63}$`)
 
 // isName reports whether any node may have a name.
 func isName(name string) bool {
@@ -24,7 +25,7 @@ func isName(name string) bool {
 // checkName returns an error for a name that the settings of this node may not have.
 func (cl Cluster) checkName(name string) error {
 	switch {
-	case !cl.AsEtcd && !plainName.MatchString(name):
+	case !cl.AsEtcd && !plainName().MatchString(name):
 		return fmt.Errorf("%q must be 1 to 64 letters, digits, dots, dashes and underscores, "+
 			"and not begin with a dot", name)
 	case !isName(name):

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // durationUnits maps lower-case unit names to durations.
@@ -26,7 +27,7 @@ const day = 24 * time.Hour
 
 var (
 	errDuration = errors.New("it must be a duration, such as 30s, 5m, 1h30m or 7d")
-	spanForm    = regexp.MustCompile(`^\s*(\d+(?:\.\d*)?|\.\d+)\s*([a-zA-Zµμ]+)\s*`)
+	spanForm    = lazy.Regexp(`^\s*(\d+(?:\.\d*)?|\.\d+)\s*([a-zA-Zµμ]+)\s*`)
 )
 
 // Duration parses a duration in Go's syntax, extended with days, weeks, spaces and
@@ -43,7 +44,7 @@ func Duration(text string) (time.Duration, error) {
 	rest, negative := strings.CutPrefix(text, "-")
 	sum := new(big.Rat)
 	for first := true; first || rest != ""; first = false {
-		found := spanForm.FindStringSubmatch(rest)
+		found := spanForm().FindStringSubmatch(rest)
 		if found == nil {
 			return 0, errDuration
 		}

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 var (
@@ -16,7 +17,7 @@ var (
 
 // decimal matches a number with an optional fraction and exponent. The exponent is
 // bounded to keep parsing fast.
-var decimal = regexp.MustCompile(`^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d{1,2})?$`)
+var decimal = lazy.Regexp(`^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d{1,2})?$`)
 
 // Whole parses an integer: 1000, 1_000, 1e3, 1000.0 or 0x3e8.
 func Whole(text string) (int64, error) {
@@ -45,7 +46,7 @@ func Whole(text string) (int64, error) {
 
 // rational is the exact value of a decimal number.
 func rational(text string) (*big.Rat, bool) {
-	if !decimal.MatchString(text) {
+	if !decimal().MatchString(text) {
 		return nil, false
 	}
 	return new(big.Rat).SetString(text)

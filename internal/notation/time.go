@@ -3,25 +3,26 @@ package notation
 import (
 	"cmp"
 	"errors"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 var (
 	errTime = errors.New("it must be a time, such as '10 minutes ago', 14:30, 'yesterday 14:30', " +
 		"'2026-05-17 14:30:05' or 2026-05-17T14:30:05Z")
 	// unixForm is in seconds, milliseconds, microseconds or nanoseconds.
-	unixForm = regexp.MustCompile(`^@?(?:(\d{9,10}(?:\.\d+)?)|(\d{10})(\d{3}|\d{6}|\d{9}))$`)
+	unixForm = lazy.Regexp(`^@?(?:(\d{9,10}(?:\.\d+)?)|(\d{10})(\d{3}|\d{6}|\d{9}))$`)
 	// basicForm is in the names of backups.
-	basicForm = regexp.MustCompile(`(?:^|[-/])(\d{8}T\d{6}Z)(?:$|[-.])`)
+	basicForm = lazy.Regexp(`(?:^|[-/])(\d{8}T\d{6}Z)(?:$|[-.])`)
 	// decoration is what logs and programs print around a time.
-	decoration = regexp.MustCompile(
+	decoration = lazy.Regexp(
 		`^TIME=|^["\[]|["\]]$| M=[+-][\d.]+$|^(MON|TUE|WED|THU|FRI|SAT|SUN),? `)
 	// klogForm is that of Kubernetes' logs: a level, the month and the day, and a time of day.
-	klogForm    = regexp.MustCompile(`^[IWEF]?(\d{4} \d\d:\d\d:\d\d(?:\.\d+)?)$`)
-	namedOffset = regexp.MustCompile(`( [+-]\d{4}) [A-Z]+$`)
-	oneForm     = regexp.MustCompile(`^an? `)
+	klogForm    = lazy.Regexp(`^[IWEF]?(\d{4} \d\d:\d\d:\d\d(?:\.\d+)?)$`)
+	namedOffset = lazy.Regexp(`( [+-]\d{4}) [A-Z]+$`)
+	oneForm     = lazy.Regexp(`^an? `)
 )
 
 // Age parses a time that is relative to now, such as "10 minutes ago", "-10m", "10m" or "now".
@@ -34,7 +35,7 @@ func Age(text string) (age time.Duration, ok bool) {
 		return day, true
 	}
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "now"), "-")
-	age, err := Duration(oneForm.ReplaceAllString(strings.TrimSuffix(text, " ago"), "1 "))
+	age, err := Duration(oneForm().ReplaceAllString(strings.TrimSuffix(text, " ago"), "1 "))
 	return age, err == nil && age >= 0 && text != "0" && !strings.HasPrefix(text, "+")
 }
 
@@ -46,17 +47,17 @@ func Time(text string, now time.Time) (time.Time, error) {
 		return now.Add(-age), nil
 	}
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
-	if found := unixForm.FindStringSubmatch(text); found != nil {
+	if found := unixForm().FindStringSubmatch(text); found != nil {
 		seconds := cmp.Or(found[1], found[2]+"."+found[3])
 		if since, err := time.ParseDuration(seconds + "s"); err == nil {
 			return time.Unix(0, 0).Add(since), nil
 		}
 	}
-	if found := basicForm.FindStringSubmatch(text); found != nil {
+	if found := basicForm().FindStringSubmatch(text); found != nil {
 		text = found[1]
 	}
-	text = namedOffset.ReplaceAllString(decoration.ReplaceAllString(text, ""), "$1")
-	if found := klogForm.FindStringSubmatch(text); found != nil {
+	text = namedOffset().ReplaceAllString(decoration().ReplaceAllString(text, ""), "$1")
+	if found := klogForm().FindStringSubmatch(text); found != nil {
 		if t, err := time.ParseInLocation("0102 15:04:05", found[1], now.Location()); err == nil {
 			return inLastYear(t, now.Add(day)), nil // the log may be of another zone
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/storage/fsync"
 )
@@ -47,7 +47,7 @@ type keptFile struct {
 	written time.Time
 }
 
-var keptName = regexp.MustCompile(
+var keptName = lazy.Regexp(
 	`^before-start-over(?:-?(.*)-shard-(\d+))?-[\d.]+(\.[a-z.]+)$`)
 
 var keptEndings = []string{
@@ -93,7 +93,7 @@ func (k *keptFiles) list() []keptFile {
 	var files []keptFile
 	entries, _ := os.ReadDir(k.dir) // a failure shows when a file is saved
 	for _, e := range entries {
-		match := keptName.FindStringSubmatch(e.Name())
+		match := keptName().FindStringSubmatch(e.Name())
 		info, err := e.Info()
 		if match == nil || err != nil || !slices.Contains(keptEndings, match[3]) {
 			continue

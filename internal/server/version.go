@@ -1,8 +1,9 @@
 package server
 
 import (
-	"regexp"
 	"runtime/debug"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // Release is the version of this source.
@@ -19,11 +20,11 @@ func Version() string {
 
 // pseudoVersion matches the version that go install gives to a commit without a tag,
 // such as v0.0.0-20261224013000-0123456789ab.
-var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+var pseudoVersion = lazy.Regexp(`[-.]\d{14}-([0-9a-f]{12})$`)
 
 func versionOf(info *debug.BuildInfo) string {
 	revision, modified := "", ""
-	if match := pseudoVersion.FindStringSubmatch(info.Main.Version); match != nil {
+	if match := pseudoVersion().FindStringSubmatch(info.Main.Version); match != nil {
 		revision = "+" + match[1]
 	}
 	for _, setting := range info.Settings {

@@ -3,13 +3,13 @@ package etcdapi
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // maintenanceServer is etcd's Maintenance service.
@@ -114,7 +114,7 @@ func (s *maintenanceServer) MoveLeader(
 }
 
 // minorVersion matches a version, and captures its major and minor part.
-var minorVersion = regexp.MustCompile(`^(\d+\.\d+)(\.\d+([-+].*)?)?$`)
+var minorVersion = lazy.Regexp(`^(\d+\.\d+)(\.\d+([-+].*)?)?$`)
 
 // Downgrade checks a request as etcd does. The one downgrade that etcd allows is unimplemented,
 // since no etcd can read the data files. So there is never one to cancel.
@@ -124,9 +124,9 @@ func (s *maintenanceServer) Downgrade(
 	if err := s.api.requireRoot(ctx, "downgrade the cluster"); err != nil {
 		return nil, err
 	}
-	switch target := minorVersion.FindStringSubmatch(r.Version); {
+	switch target := minorVersion().FindStringSubmatch(r.Version); {
 	case r.Action == pb.DowngradeRequest_CANCEL:
-		current := minorVersion.FindStringSubmatch(ClusterVersion)[1]
+		current := minorVersion().FindStringSubmatch(ClusterVersion)[1]
 		return &pb.DowngradeResponse{Header: s.api.header(ctx, 0), Version: current}, nil
 	case target == nil:
 		return nil, rpctypes.ErrGRPCWrongDowngradeVersionFormat

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -16,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // boundedJSON is etcd's JSON marshaler with a size limit on each decoded message.
@@ -89,7 +89,7 @@ func (j *boundedJSON) unmarshal(text []byte, into proto.Message, body *countedBo
 
 // typeMismatch matches protojson's error about a field. protojson varies the space after
 // "proto:" between builds.
-var typeMismatch = regexp.MustCompile(
+var typeMismatch = lazy.Regexp(
 	`^proto:\s*\x{a0}?\(line (\d+):(\d+)\): invalid value for (\w+) field (\w+): (.*)$`)
 
 // fieldTypes describes the JSON types of fields.
@@ -111,7 +111,7 @@ func readable(err error) error {
 		return fmt.Errorf("byte %d of the body is not JSON: %s", syntax.Offset,
 			kvjson.SyntaxReason(syntax))
 	}
-	if m := typeMismatch.FindStringSubmatch(err.Error()); m != nil && fieldTypes[m[3]] != "" {
+	if m := typeMismatch().FindStringSubmatch(err.Error()); m != nil && fieldTypes[m[3]] != "" {
 		return fmt.Errorf("%s is %s, it must be %s (line %s, column %s)",
 			m[4], m[5], fieldTypes[m[3]], m[1], m[2])
 	}

@@ -3,13 +3,13 @@ package httpapi
 import (
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/sched"
 	"github.com/miruvor/miruvor/internal/timeline"
@@ -35,10 +35,10 @@ func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
 }
 
 // lostPlus matches the offset of a time whose + was not escaped in a query.
-var lostPlus = regexp.MustCompile(`(:\d\d(?:\.\d+)?) (\d\d:?\d\d)$`)
+var lostPlus = lazy.Regexp(`(:\d\d(?:\.\d+)?) (\d\d:?\d\d)$`)
 
 func parseAt(text string, now time.Time) (time.Time, error) {
-	t, err := notation.Time(lostPlus.ReplaceAllString(text, "$1+$2"), now)
+	t, err := notation.Time(lostPlus().ReplaceAllString(text, "$1+$2"), now)
 	if err != nil {
 		return t, kv.Invalid("at is %q, %v", text, err)
 	}

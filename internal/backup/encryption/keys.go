@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"filippo.io/age"
 
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
 var (
-	publicKey  = regexp.MustCompile(`(?m)^age1\w+$`)
-	privateKey = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(PQ-)?1`)
+	publicKey  = lazy.Regexp(`(?m)^age1\w+$`)
+	privateKey = lazy.Regexp(`(?i)AGE-SECRET-KEY-(PQ-)?1`)
 )
 
 // ParseRecipients returns the keys of a list. An item is a public key, or the path of a file with
@@ -35,12 +35,12 @@ func ParseRecipients(list []string) (Recipients, error) {
 
 func parseRecipients(item string) (keys Recipients, err error) {
 	text := item
-	if !publicKey.MatchString(item) && !privateKey.MatchString(item) {
+	if !publicKey().MatchString(item) && !privateKey().MatchString(item) {
 		if text, err = readKeys(item); err != nil {
 			return nil, fmt.Errorf("neither a public age key (age1…) nor a file of them: %w", err)
 		}
 	}
-	if privateKey.MatchString(text) {
+	if privateKey().MatchString(text) {
 		return nil, errors.New("this is a private key; give its public key, which " +
 			"age-keygen -y prints")
 	}
@@ -53,14 +53,14 @@ func parseRecipients(item string) (keys Recipients, err error) {
 
 // ReadIdentities returns the private keys in a file, as age-keygen writes them.
 func ReadIdentities(path string) (Identities, error) {
-	if privateKey.MatchString(path) || publicKey.MatchString(path) {
+	if privateKey().MatchString(path) || publicKey().MatchString(path) {
 		return nil, errors.New("this is a key; give the path of a file with the private key")
 	}
 	text, err := readKeys(path)
 	if err != nil {
 		return nil, err
 	}
-	if !privateKey.MatchString(text) {
+	if !privateKey().MatchString(text) {
 		return nil, fmt.Errorf("%s has no private key from age-keygen (AGE-SECRET-KEY-…). For SSH "+
 			"keys, plugins and passphrases, pipe the backup through age -d", path)
 	}

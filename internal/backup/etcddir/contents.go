@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"regexp"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -16,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // version is current until just before a revision. A deletion never is.
@@ -97,7 +97,7 @@ func newVersion(key uint64, v *etcdfile.Version) version {
 func hashUsers(t *auth.Tables) uint64 {
 	users := hashf("enabled %t", t.Enabled)
 	for _, u := range t.Users {
-		users += hashf("user %q %q %t", u.Name, u.Roles, bcryptForm.Match(u.PasswordHash))
+		users += hashf("user %q %q %t", u.Name, u.Roles, bcryptForm().Match(u.PasswordHash))
 	}
 	grants := map[uint64]bool{} // etcd may list one twice
 	for _, r := range t.Roles {
@@ -113,7 +113,7 @@ func hashUsers(t *auth.Tables) uint64 {
 }
 
 // bcryptForm is all that the members of etcd 3.4 have in common in the hash of a password.
-var bcryptForm = regexp.MustCompile(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{53}$`)
+var bcryptForm = lazy.Regexp(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{53}$`)
 
 // bcryptSaltEnd is the length of version, cost and salt, with which a bcrypt hash begins.
 const bcryptSaltEnd = 29

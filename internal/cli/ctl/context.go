@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/contexts"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 func newContext() *cobra.Command {
@@ -34,7 +34,7 @@ endpoints, they use the current one.`,
 	return cmd
 }
 
-var contextName = regexp.MustCompile(`^\w[\w.@-]*$`)
+var contextName = lazy.Regexp(`^\w[\w.@-]*$`)
 
 func newContextSave() *cobra.Command {
 	from := ""
@@ -54,7 +54,7 @@ password is saved too, in a file that only you may read. Certificates are saved 
 			contexts.KubeadmDir+", or from\nthe manifest of an API server")
 	r.context.source = func() (*contexts.Context, error) { return contextFrom(from) }
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !contextName.MatchString(args[0]) {
+		if !contextName().MatchString(args[0]) {
 			return term.Usagef("NAME is %q; it may have letters, digits and _.@-", args[0])
 		}
 		if err := r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {

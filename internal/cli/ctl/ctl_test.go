@@ -143,7 +143,7 @@ func TestInterruptedAsMeant(t *testing.T) {
 func testRoot() *cobra.Command {
 	root := &cobra.Command{Use: "miruvor", SilenceErrors: true, SilenceUsage: true}
 	root.AddGroup(&cobra.Group{ID: term.GroupServer})
-	AddCommands(root)
+	AddCommands(root, "")
 	return root
 }
 
@@ -156,4 +156,14 @@ func execute(ctx context.Context, root *cobra.Command, args []string, out, errs 
 	err := root.ExecuteContext(ctx)
 	term.Report(errs, err)
 	return term.ExitCode(err)
+}
+
+func TestEachCommandCanBeAddedAlone(t *testing.T) {
+	for name := range commands {
+		root := &cobra.Command{}
+		found := AddCommands(root, name)
+		if added := root.Commands(); !found || len(added) != 1 || added[0].Name() != name {
+			t.Errorf("%s: found is %v, and %d commands are added", name, found, len(added))
+		}
+	}
 }

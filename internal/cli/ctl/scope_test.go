@@ -16,7 +16,7 @@ func TestEachCommandHonorsOrRefusesATenant(t *testing.T) {
 	t.Setenv(term.EnvName("tenant"), "shop")
 	root := &cobra.Command{Use: "miruvor"}
 	root.AddGroup(&cobra.Group{ID: term.GroupServer})
-	AddCommands(root)
+	AddCommands(root, "")
 	for rest := slices.Clone(root.Commands()); len(rest) > 0; rest = rest[1:] {
 		cmd := rest[0]
 		if rest = append(rest, cmd.Commands()...); cmd.Flag("tenant") == nil {

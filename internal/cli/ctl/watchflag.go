@@ -25,8 +25,9 @@ const watchPause = 2 * time.Second
 
 func addWatchFlags(root *cobra.Command) {
 	for _, path := range watchable {
-		cmd, _, _ := root.Find(strings.Fields(path)) // a test tries each
-		addWatchFlag(cmd)
+		if cmd, _, _ := root.Find(strings.Fields(path)); cmd != root { // a test tries each
+			addWatchFlag(cmd)
+		}
 	}
 }
 

@@ -22,8 +22,9 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // Pair is a key with its value.
@@ -156,12 +157,12 @@ var formats = map[string]string{
 	".env": Env, ".properties": Properties,
 }
 
-var javaEscape = regexp.MustCompile(`\\([:=]|u[[:xdigit:]]{4})`)
+var javaEscape = lazy.Regexp(`\\([:=]|u[[:xdigit:]]{4})`)
 
 // chooseFormat is formatOf, but also decides between key=value and Java's properties.
 func chooseFormat(name, sample string, o *Options, isDump bool) (format, warning string, _ error) {
 	format, err := formatOf(name, sample, o)
-	mayBeJava := format == Env && o.Dotenv == "" && javaEscape.MatchString(sample) &&
+	mayBeJava := format == Env && o.Dotenv == "" && javaEscape().MatchString(sample) &&
 		!strings.Contains(strings.ToLower(filepath.Base(name)), ".env")
 	switch {
 	case format == Properties && (o.Dotenv == "yes" || o.Dotenv == "no" && isDump):

@@ -5,8 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // dotenv reads key=value. Go's libraries for .env files don't fit: godotenv always expands
@@ -28,8 +29,8 @@ func newDotenv(in *bufio.Reader, o *Options, isDump bool) *Reader {
 }
 
 var (
-	exported   = regexp.MustCompile(`^(export|declare -x)[ \t]+`)
-	assignment = regexp.MustCompile(`^(export[ \t]+)?[\w/][\w./-]*[ \t]*=`)
+	exported   = lazy.Regexp(`^(export|declare -x)[ \t]+`)
+	assignment = lazy.Regexp(`^(export[ \t]+)?[\w/][\w./-]*[ \t]*=`)
 )
 
 func withoutComment(text string) string {
@@ -43,7 +44,7 @@ func hasComment(text string) bool { return withoutComment(text) != text }
 // parse splits a line at its first =. Spaces after the = are removed if there are any before it.
 func (d *dotenv) parse(text string) (key, value string, err error) {
 	before, value, ok := strings.Cut(text, "=")
-	key = exported.ReplaceAllString(strings.Trim(before, " \t"), "")
+	key = exported().ReplaceAllString(strings.Trim(before, " \t"), "")
 	switch {
 	case !ok:
 		err = fmt.Errorf("%q has no =", shortened(text))
@@ -90,7 +91,7 @@ func (d *dotenv) unquoted(text string) (string, error) {
 		if d.isSkipped(next) {
 			break // nothing continues it, so it is a path such as C:\temp\
 		}
-		if assignment.MatchString(next) {
+		if assignment().MatchString(next) {
 			return "", errors.New("the backslash at its end may belong to the value, or continue " +
 				"the line: put the value in single quotes, or join the lines")
 		}
@@ -103,19 +104,19 @@ func (d *dotenv) unquoted(text string) (string, error) {
 // quoting is the syntax of values in one kind of quotes.
 type quoting struct {
 	// open matches a line that has no closing quote.
-	open *regexp.Regexp
+	open lazy.Pattern
 	// closed matches one in which only a comment follows that quote, and captures the text before.
 	// loose does so for a later quote, as in "{"a":1}".
-	closed, loose *regexp.Regexp
+	closed, loose lazy.Pattern
 	escapes       *strings.Replacer
 }
 
 // newQuoting returns the syntax for a quote. char is the pattern of one character inside.
 func newQuoting(quote, char string, escapes ...string) *quoting {
 	return &quoting{
-		open:    regexp.MustCompile(`^(?:` + char + `)*$`),
-		closed:  regexp.MustCompile(`^((?:` + char + `)*)` + quote + `\s*(?:#.*)?$`),
-		loose:   regexp.MustCompile(`^(.*?)` + quote + `(?:\s+#.*|\s*)$`),
+		open:    lazy.Regexp(`^(?:` + char + `)*$`),
+		closed:  lazy.Regexp(`^((?:` + char + `)*)` + quote + `\s*(?:#.*)?$`),
+		loose:   lazy.Regexp(`^(.*?)` + quote + `(?:\s+#.*|\s*)$`),
 		escapes: strings.NewReplacer(escapes...),
 	}
 }
@@ -134,22 +135,22 @@ func isQuoted(text string) bool {
 	}
 	q, rest := quotings[text[0]], text[1:]
 	return q != nil &&
-		(q.closed.MatchString(rest) || q.open.MatchString(rest) || q.loose.MatchString(rest))
+		(q.closed().MatchString(rest) || q.open().MatchString(rest) || q.loose().MatchString(rest))
 }
 
 // quoted returns the text in quotes, which may go on in further lines.
 func (d *dotenv) quoted(first string) (string, error) {
 	q, text := quotings[first[0]], first[1:]
 	var value strings.Builder
-	for ok := true; q.open.MatchString(text); {
+	for ok := true; q.open().MatchString(text); {
 		value.WriteString(text + "\n")
 		if text, ok = d.line(); !ok {
 			return "", errors.New("the quotes that begin here do not end")
 		}
 	}
-	last := q.closed.FindStringSubmatch(text)
+	last := q.closed().FindStringSubmatch(text)
 	if last == nil && value.Len() == 0 {
-		last = q.loose.FindStringSubmatch(text)
+		last = q.loose().FindStringSubmatch(text)
 	}
 	if last == nil {
 		return "", fmt.Errorf("the quotes that begin here end in the middle of line %d", d.number)

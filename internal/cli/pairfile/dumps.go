@@ -1,8 +1,9 @@
 package pairfile
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // NewEnvWriter writes no quotes and no escapes, and release 0.2.0 used it for .properties too.
@@ -10,10 +11,10 @@ import (
 
 var (
 	// spansLines matches the signs of a value of several lines.
-	spansLines = regexp.MustCompile("(?m)[ \t,]\\\\$|=[\"'`][^\"'`\n]*\n[^\"'`]*[^=\"'`][\"'`]$")
+	spansLines = lazy.Regexp("(?m)[ \t,]\\\\$|=[\"'`][^\"'`\n]*\n[^\"'`]*[^=\"'`][\"'`]$")
 	// unlikeJava matches what Java would read as nobody means it: keys such as user:1 or
 	// "first name", a backslash that it would drop, and escaped quotes in JSON.
-	unlikeJava = regexp.MustCompile(`(?m)^[^=:\s\\]+[ :][^=\s\\?;]+=|` +
+	unlikeJava = lazy.Regexp(`(?m)^[^=:\s\\]+[ :][^=\s\\?;]+=|` +
 		`[^\\]\\[A-Z\d.a-eg-mo-qsv-z]|=[{[]+".*[^\\]\\"`)
 )
 
@@ -31,11 +32,11 @@ func mayBeDump(sample string) bool {
 		}
 		last = key
 	}
-	return !spansLines.MatchString(sample)
+	return !spansLines().MatchString(sample)
 }
 
 // isUnlikeJava reports whether a sample makes more sense without Java's rules.
 func isUnlikeJava(sample string) bool {
-	return unlikeJava.MatchString(sample) && !strings.Contains(sample, `\:`) &&
+	return unlikeJava().MatchString(sample) && !strings.Contains(sample, `\:`) &&
 		!strings.Contains(sample, `\=`)
 }

@@ -4,10 +4,11 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/magiconair/properties"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // newProperties reads what java.util.Properties does. If the file may be a dump, it warns of the
@@ -61,10 +62,10 @@ func (l *lines) property(text string) (key, value string, err error) {
 }
 
 // surrogates matches escaped halves of UTF-16 pairs. It matches escaped backslashes to skip them.
-var surrogates = regexp.MustCompile(`\\\\|(\\u[dD][89a-fA-F][[:xdigit:]]{2})+`)
+var surrogates = lazy.Regexp(`\\\\|(\\u[dD][89a-fA-F][[:xdigit:]]{2})+`)
 
 func joinSurrogates(text string) (_ string, err error) {
-	text = surrogates.ReplaceAllStringFunc(text, func(escaped string) string {
+	text = surrogates().ReplaceAllStringFunc(text, func(escaped string) string {
 		if escaped == `\\` {
 			return escaped
 		}

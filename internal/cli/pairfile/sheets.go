@@ -2,9 +2,10 @@ package pairfile
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // Spreadsheets run text that begins like a formula, whoever wrote it. With an
@@ -12,13 +13,13 @@ import (
 // apostrophe, and reading removes it: text that already began with some keeps as many
 // as it had.
 var (
-	formula = regexp.MustCompile(`^'*[=+\-@\t\r]`)
-	number  = regexp.MustCompile(`^[+-]?[0-9]+([.,][0-9]+)*([eE][+-]?[0-9]+)?$`)
+	formula = lazy.Regexp(`^'*[=+\-@\t\r]`)
+	number  = lazy.Regexp(`^[+-]?[0-9]+([.,][0-9]+)*([eE][+-]?[0-9]+)?$`)
 )
 
 // safeCell returns text as a cell that no spreadsheet runs.
 func safeCell(text string) string {
-	if formula.MatchString(text) && !number.MatchString(text) {
+	if formula().MatchString(text) && !number().MatchString(text) {
 		return "'" + text
 	}
 	return text
@@ -27,8 +28,8 @@ func safeCell(text string) string {
 // Spreadsheets also turn text into numbers, dates and truth values, even in quotes. They don't
 // convert the result of a formula that is only a string, such as ="007".
 var (
-	converted = regexp.MustCompile(`(?i)\pN|^\s*(true|false)\s*$`)
-	literal   = regexp.MustCompile(`^="([^"]*(?:"&"[^"]*)*)"$`)
+	converted = lazy.Regexp(`(?i)\pN|^\s*(true|false)\s*$`)
+	literal   = lazy.Regexp(`^="([^"]*(?:"&"[^"]*)*)"$`)
 )
 
 // literalMax is the length of the longest string that Excel takes in a formula.
@@ -36,9 +37,9 @@ const literalMax = 255
 
 // textCell returns text as a cell that no spreadsheet runs or converts.
 func textCell(text string) string {
-	if safe := safeCell(text); safe != text || !converted.MatchString(text) ||
+	if safe := safeCell(text); safe != text || !converted().MatchString(text) ||
 		strings.ContainsAny(text, "\"\\;\t\r\n") || // no number has these
-		len(text) > literalMax && !number.MatchString(text) {
+		len(text) > literalMax && !number().MatchString(text) {
 		return safe
 	}
 	parts := slices.Collect(slices.Chunk([]byte(text), literalMax))
@@ -47,11 +48,11 @@ func textCell(text string) string {
 
 // plainCell returns the text of a cell.
 func plainCell(cell string) string {
-	if match := literal.FindStringSubmatch(cell); match != nil {
+	if match := literal().FindStringSubmatch(cell); match != nil {
 		return strings.ReplaceAll(match[1], `"&"`, "")
 	}
-	if rest, ok := strings.CutPrefix(cell, "'"); ok && formula.MatchString(rest) &&
-		!number.MatchString(rest) {
+	if rest, ok := strings.CutPrefix(cell, "'"); ok && formula().MatchString(rest) &&
+		!number().MatchString(rest) {
 		return rest
 	}
 	return cell

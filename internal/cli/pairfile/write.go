@@ -105,7 +105,7 @@ func (l *lineWriter) Flush() error { return l.out.Flush() }
 func envLine(key, value string) (string, error) {
 	switch {
 	case strings.ContainsAny(key, "=\r\n") || key != strings.TrimSpace(key) || key[0] == '#' ||
-		exported.MatchString(key):
+		exported().MatchString(key):
 		return "", fmt.Errorf("a line of key=value can't hold the key %q: use %s or %s", key, CSV,
 			JSON)
 	case strings.ContainsAny(value, "\r\n"):

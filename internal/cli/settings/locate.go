@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 var (
 	// mentionedFlag matches a flag in an error.
-	mentionedFlag = regexp.MustCompile(`--([a-z][a-z-]+)`)
+	mentionedFlag = lazy.Regexp(`--([a-z][a-z-]+)`)
 	// leadingSetting matches the setting that an error begins with.
-	leadingSetting = regexp.MustCompile(`^([a-z][a-z-]+): `)
+	leadingSetting = lazy.Regexp(`^([a-z][a-z-]+): `)
 )
 
 // Locate adds the file and the line to errors about settings in the file, and removes
@@ -29,7 +29,7 @@ func (s *Settings) Locate(err error) error {
 			located = append(located, problem)
 			continue
 		}
-		text = mentionedFlag.ReplaceAllStringFunc(text, func(flag string) string {
+		text = mentionedFlag().ReplaceAllStringFunc(text, func(flag string) string {
 			return cmp.Or(s.find(flag[2:]), flag)
 		})
 		if !strings.Contains(text, name) {
@@ -43,8 +43,8 @@ func (s *Settings) Locate(err error) error {
 
 // settingOf returns the setting of the file that an error is about, or "".
 func (s *Settings) settingOf(text string) string {
-	mentioned := mentionedFlag.FindAllStringSubmatch(text, -1)
-	mentioned = append(mentioned, leadingSetting.FindAllStringSubmatch(text, -1)...)
+	mentioned := mentionedFlag().FindAllStringSubmatch(text, -1)
+	mentioned = append(mentioned, leadingSetting().FindAllStringSubmatch(text, -1)...)
 	for _, match := range mentioned {
 		if _, isOfFile := s.inForce[match[1]]; isOfFile {
 			return match[1]

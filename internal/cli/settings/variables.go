@@ -3,7 +3,6 @@ package settings
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/cli/contexts"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -21,13 +21,13 @@ const EtcdPrefix = "ETCD_"
 
 // ofService matches the variables that Kubernetes, and Docker for links, sets in every
 // container for a service, after the service's name.
-var ofService = regexp.MustCompile(
+var ofService = lazy.Regexp(
 	`_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
 
 // IsOfService reports whether Kubernetes sets such a variable for a service called
 // miruvor, etcd or the like.
 func IsOfService(name, value string) bool {
-	return ofService.MatchString(name) || strings.HasSuffix(name, "_PORT") &&
+	return ofService().MatchString(name) || strings.HasSuffix(name, "_PORT") &&
 		strings.Contains(value, "://")
 }
 

@@ -1,41 +1,42 @@
 package settings
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // yamlMistakes are lines that YAML refuses or misreads, each with a correction.
 var yamlMistakes = []struct {
-	form   *regexp.Regexp
+	form   lazy.Pattern
 	advice string
 }{
-	{regexp.MustCompile(`^ *\t`), "tabs are not allowed for indentation; use spaces"},
-	{regexp.MustCompile("^ *```"), "the file has a line with ``` around its settings; remove it"},
+	{lazy.Regexp(`^ *\t`), "tabs are not allowed for indentation; use spaces"},
+	{lazy.Regexp("^ *```"), "the file has a line with ``` around its settings; remove it"},
 	{
-		regexp.MustCompile("(^|[:,\\[-] +)[@`%&*!]"),
+		lazy.Regexp("(^|[:,\\[-] +)[@`%&*!]"),
 		"a value that begins with @, `, %, &, * or ! needs quotes around it",
 	},
 	{
-		regexp.MustCompile(`: +\[[^\]]*\][^ ,\]]`),
+		lazy.Regexp(`: +\[[^\]]*\][^ ,\]]`),
 		`a value that begins with [ needs quotes around it, as in "[::1]:2379"`,
 	},
 	{
-		regexp.MustCompile(`"[^"]*\\`),
+		lazy.Regexp(`"[^"]*\\`),
 		`a backslash in double quotes begins an escape; use single quotes, or \\`,
 	},
 	{
-		regexp.MustCompile(`^[^"'#]*: +[^"'#\[{]*: `),
+		lazy.Regexp(`^[^"'#]*: +[^"'#\[{]*: `),
 		"a value with a colon and a space in it needs quotes around it",
 	},
-	{regexp.MustCompile(`^[\w-]+ *= *\S`), "a setting is written as name: value, not with ="},
-	{regexp.MustCompile(`^[\w-]+:[^\s/]`), "a space is missing behind the colon"},
-	{regexp.MustCompile(`^\w[\w-]*( +[^:]*)?$`), "a colon is missing behind the name"},
+	{lazy.Regexp(`^[\w-]+ *= *\S`), "a setting is written as name: value, not with ="},
+	{lazy.Regexp(`^[\w-]+:[^\s/]`), "a space is missing behind the colon"},
+	{lazy.Regexp(`^\w[\w-]*( +[^:]*)?$`), "a colon is missing behind the name"},
 	{
-		regexp.MustCompile(`^ +[\w-]+: `),
+		lazy.Regexp(`^ +[\w-]+: `),
 		"it is indented below a line that has a value; settings begin at the left",
 	},
 }
@@ -49,20 +50,20 @@ func mistake(line string) string {
 		}
 	}
 	for _, m := range yamlMistakes {
-		if m.form.MatchString(line) {
+		if m.form().MatchString(line) {
 			return m.advice
 		}
 	}
 	return ""
 }
 
-var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+var yamlLine = lazy.Regexp(`^yaml: (?:line (\d+): )?`)
 
 // explain explains an error of the YAML parser, which may name the line before the
 // wrong one.
 func (f *settingsFile) explain(text []byte, err error) error {
 	number := 1
-	if found := yamlLine.FindStringSubmatch(err.Error()); found != nil && found[1] != "" {
+	if found := yamlLine().FindStringSubmatch(err.Error()); found != nil && found[1] != "" {
 		number, _ = strconv.Atoi(found[1]) // the text has only digits
 	}
 	lines := strings.Split(string(text), "\n")
@@ -74,7 +75,7 @@ func (f *settingsFile) explain(text []byte, err error) error {
 			return f.errorf(n, "%s", advice)
 		}
 	}
-	reason := yamlLine.ReplaceAllString(err.Error(), "")
+	reason := yamlLine().ReplaceAllString(err.Error(), "")
 	if strings.Contains(reason, "unexpected end of stream") {
 		reason = "a quotation mark is not closed"
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // The exit codes, as documented in rootText's exitText.
@@ -104,12 +104,12 @@ func Problems(err error) []error {
 }
 
 // ofGRPC matches the prefix of gRPC's errors.
-var ofGRPC = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+var ofGRPC = lazy.Regexp(`rpc error: code = \w+ desc = `)
 
 // OneLine returns the text of err in one line, without the words that begin every
 // refusal: the context shows that the request is refused.
 func OneLine(err error) string {
-	text := ofGRPC.ReplaceAllString(err.Error(), "")
+	text := ofGRPC().ReplaceAllString(err.Error(), "")
 	if errors.Is(err, kv.ErrInvalid) {
 		text = strings.ReplaceAll(text, kv.ErrInvalid.Error()+": ", "")
 	}

@@ -7,12 +7,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // PrintLines prints a line for each item.
@@ -52,11 +53,11 @@ func Wrapped(text string, width int, indent string) string {
 	return strings.Join(append(lines, line), "\n"+indent)
 }
 
-var plainWord = regexp.MustCompile(`^[\w%+,./:=@-]+$`)
+var plainWord = lazy.Regexp(`^[\w%+,./:=@-]+$`)
 
 // Quoted returns an argument quoted for a shell.
 func Quoted(arg string) string {
-	if plainWord.MatchString(arg) {
+	if plainWord().MatchString(arg) {
 		return arg
 	}
 	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"

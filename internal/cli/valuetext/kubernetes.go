@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/miruvor/miruvor/internal/api/dashboard"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // Object is an object of Kubernetes, as that stores it: a protocol buffer in an envelope.
@@ -114,7 +115,7 @@ func (f field) inner(number protowire.Number) field {
 
 const depthMax = 24
 
-var plainText = regexp.MustCompile(`^[A-Za-z/][\w./-]*$`)
+var plainText = lazy.Regexp(`^[A-Za-z/][\w./-]*$`)
 
 func isReadable(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool {
@@ -126,7 +127,7 @@ func quoted(b []byte) string {
 	switch text := string(b); {
 	case !isReadable(b):
 		return "0x" + hex.EncodeToString(b)
-	case plainText.MatchString(text) && text != "true" && text != "false" && text != "null":
+	case plainText().MatchString(text) && text != "true" && text != "false" && text != "null":
 		return text
 	default:
 		return strconv.Quote(text)

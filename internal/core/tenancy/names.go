@@ -4,20 +4,20 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+var validName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
 // CheckName returns kv.ErrInvalid unless a new tenant may have the name.
 func CheckName(name string) error {
 	switch {
 	case name == DefaultName:
 		return kv.Invalid("the name %q stands for the keys outside all tenants", name)
-	case !validName.MatchString(name):
+	case !validName().MatchString(name):
 		return kv.Invalid("the tenant's name is %.140q; it must have 1 to 128 letters, digits, "+
 			"dots, hyphens or underscores, and begin with a letter or digit", name)
 	}

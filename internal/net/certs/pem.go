@@ -4,18 +4,19 @@ import (
 	"bytes"
 	"encoding/pem"
 	"errors"
-	"regexp"
+
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // pemBoundary matches the first and the last line of a block, and a first one that is cut off.
-var pemBoundary = regexp.MustCompile(`(?m)^[ \t]*-----(BEGIN|END)|^-{1,5}[BEGI]*\z`)
+var pemBoundary = lazy.Regexp(`(?m)^[ \t]*-----(BEGIN|END)|^-{1,5}[BEGI]*\z`)
 
 var errDamagedPEM = errors.New("a PEM block is damaged or cut off")
 
 // decodePEM returns the contents of the blocks of one type. Text between blocks is allowed. A
 // damaged block is an error, where pem.Decode would skip it.
 func decodePEM(text []byte, blockType string) (contents [][]byte, err error) {
-	unused := len(pemBoundary.FindAllIndex(text, -1))
+	unused := len(pemBoundary().FindAllIndex(text, -1))
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if unused -= 2; block.Type == blockType {
 			contents = append(contents, block.Bytes)

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -40,7 +40,7 @@ func createFile(path string, data []byte, mode fs.FileMode) error {
 	return errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 }
 
-var certificateBlock = regexp.MustCompile(
+var certificateBlock = lazy.Regexp(
 	`(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\r?\n?`)
 
 // replaceLeaf replaces the first certificate of a file in place. The rest stays: a chain, a key
@@ -50,7 +50,7 @@ func replaceLeaf(path string, cert []byte) error {
 	if err != nil {
 		return err
 	}
-	leaf := certificateBlock.FindIndex(text)
+	leaf := certificateBlock().FindIndex(text)
 	if leaf == nil {
 		return fmt.Errorf("%s has no certificate in PEM form", path)
 	}

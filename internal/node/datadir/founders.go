@@ -7,12 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 )
 
 // FoundersFile has the Founders.
@@ -61,11 +61,11 @@ func ReadFounders(dir string) (*Description, *Founders, error) {
 	return desc, &f, nil
 }
 
-var shapeReplicas = regexp.MustCompile(`, (\d+) replicas[^"]*$`)
+var shapeReplicas = lazy.Regexp(`, (\d+) replicas[^"]*$`)
 
 // Replicas returns the number of replicas in Shape, 0 if it has none.
 func (d *Description) Replicas() (count int) {
-	if match := shapeReplicas.FindStringSubmatch(d.Shape); match != nil {
+	if match := shapeReplicas().FindStringSubmatch(d.Shape); match != nil {
 		count, _ = strconv.Atoi(match[1]) // they are digits
 	}
 	return count

@@ -69,7 +69,7 @@ func directoriesOf(dir string) []string {
 		entries, _ := os.ReadDir(parent) // dir may be missing
 		for _, entry := range entries {
 			path := filepath.Join(parent, entry.Name())
-			if form := asideForm.FindStringSubmatch(path); form != nil && form[1] == dir {
+			if form := asideForm().FindStringSubmatch(path); form != nil && form[1] == dir {
 				all = append(all, path)
 			}
 		}

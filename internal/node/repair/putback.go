@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -29,7 +29,7 @@ type Copy struct {
 }
 
 // asideForm matches the names that SetAside gives to directories.
-var asideForm = regexp.MustCompile(`^(.*[^/])(/?)\.aside(-[0-9]+)?$`)
+var asideForm = lazy.Regexp(`^(.*[^/])(/?)\.aside(-[0-9]+)?$`)
 
 // PutBack undoes SetAside: the node continues as if it had only been stopped. copies
 // are the replicas that the node should have; leave out shards without a leader. The
@@ -41,7 +41,7 @@ var asideForm = regexp.MustCompile(`^(.*[^/])(/?)\.aside(-[0-9]+)?$`)
 // PutBack refuses a directory that is known to lack votes or acknowledgements of its replicas.
 func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err error) {
 	aside = filepath.Clean(aside)
-	form := asideForm.FindStringSubmatch(aside)
+	form := asideForm().FindStringSubmatch(aside)
 	if form == nil {
 		return "", "", kv.Invalid("data: %s is not the name of a directory that was set aside, "+
 			"like DIR.aside", aside)

@@ -12,6 +12,7 @@ import (
 // room is entered here first.
 var floors = map[string]int{
 	"internal/kv":                0,  // vocabulary
+	"internal/lazy":              -1, // regular expressions that are compiled when used
 	"internal/pace":              0,  // how fast background work runs
 	"internal/event":             0,  // marks the log messages that are events
 	"internal/core/wire":         0,  // what nodes say to each other

@@ -7,9 +7,9 @@ import (
 
 // folders are those of internal, from the bottom up.
 var folders = []string{
-	"event", "notation", "pace", "sched", "loadgen", "kv", "admission", "timeline", "storage",
-	"core", "net", "meter", "kvfake", "expiring", "versions", "hosting", "auth", "backup", "follow",
-	"inspect", "node", "api", "server", "cli", "testing",
+	"lazy", "event", "notation", "pace", "sched", "loadgen", "kv", "admission", "timeline",
+	"storage", "core", "net", "meter", "kvfake", "expiring", "versions", "hosting", "auth",
+	"backup", "follow", "inspect", "node", "api", "server", "cli", "testing",
 }
 
 // foldersGoDown: a folder of internal imports only those before it, so no two import each other.

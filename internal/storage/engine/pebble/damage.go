@@ -2,12 +2,12 @@ package pebble
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/miruvor/miruvor/internal/lazy"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -20,16 +20,16 @@ func damageAt(file string, offset int64, what string) Damage {
 
 // Pebble reports where a table is damaged only in the error text.
 var (
-	badBlock     = regexp.MustCompile(`block (\d+)/\d+: `)
-	missingTable = regexp.MustCompile(`(\d{6,}): file \d+ \(type sstable\) unknown`)
-	damagedValue = regexp.MustCompile(`file (\d{6,}): `)
-	resizedTable = regexp.MustCompile(`object size mismatch \(([^)]+)\): (\d+) \(disk\) != (\d+)`)
+	badBlock     = lazy.Regexp(`block (\d+)/\d+: `)
+	missingTable = lazy.Regexp(`(\d{6,}): file \d+ \(type sstable\) unknown`)
+	damagedValue = lazy.Regexp(`file (\d{6,}): `)
+	resizedTable = lazy.Regexp(`object size mismatch \(([^)]+)\): (\d+) \(disk\) != (\d+)`)
 )
 
 // tableDamage is what Pebble says of a table that fails its checks.
 func tableDamage(path string, err error) Damage {
 	d := Damage{File: path, What: plain(err)}
-	if at := badBlock.FindStringSubmatchIndex(d.What); at != nil {
+	if at := badBlock().FindStringSubmatchIndex(d.What); at != nil {
 		d.Offset, _ = strconv.ParseInt(d.What[at[2]:at[3]], 10, 64)
 		d.What = "a block fails its checks: " + d.What[at[1]:]
 	}
@@ -53,10 +53,10 @@ func plain(err error) string {
 func (e *Engine) openDamage(err error) error {
 	var list []error
 	for line := range strings.Lines(err.Error()) {
-		if m := resizedTable.FindStringSubmatch(line); m != nil {
+		if m := resizedTable().FindStringSubmatch(line); m != nil {
 			size, _ := strconv.ParseInt(m[2], 10, 64)
 			list = append(list, damageAt(m[1], size, "the file ends here, it had "+m[3]+" bytes"))
-		} else if m := missingTable.FindStringSubmatch(line); m != nil {
+		} else if m := missingTable().FindStringSubmatch(line); m != nil {
 			path := e.options.FS.PathJoin(e.dir, m[1]+".sst")
 			list = append(list, damageAt(path, 0, "the file is missing"))
 		}
@@ -74,7 +74,7 @@ func (e *events) valueDamage(err error) error {
 		pebble.ExtractDataCorruptionInfo(err) != nil {
 		return err
 	}
-	m := damagedValue.FindStringSubmatch(err.Error())
+	m := damagedValue().FindStringSubmatch(err.Error())
 	if m == nil {
 		return err
 	}
