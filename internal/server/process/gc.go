@@ -12,7 +12,7 @@ import (
 // collection the room until the next one is set by the part with pointers.
 const (
 	roomPerScanned = 2
-	roomBytesLeast = 24 << 20
+	roomBytesLeast = 16 << 20
 	// The room is within these percentages of the live heap.
 	roomPercentLeast = 30
 	roomPercentMax   = 600

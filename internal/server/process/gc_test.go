@@ -14,7 +14,7 @@ func TestRoomOfHeap(t *testing.T) {
 	}{
 		"empty":        {0, 0, 600},
 		"pointers":     {300 * mib, 300 * mib, 200},
-		"some buffers": {24 * mib, 8 * mib, 100},
+		"some buffers": {16 * mib, 4 * mib, 100},
 		"half buffers": {400 * mib, 200 * mib, 100},
 		"all buffers":  {4000 * mib, 8 * mib, 30},
 	} {

@@ -9,9 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// memtablesATable bounds the uncompressed values of a table, in memtables.
-const memtablesATable = 2
-
 // cuts bounds the memory that Pebble takes to write a table (decision 39).
 //
 // Pebble puts the values of a key's older versions into value blocks, which reads of the present
@@ -20,9 +17,8 @@ const memtablesATable = 2
 // little take thirty times that. Therefore a compaction also ends its tables at cuts: keys that
 // are chosen from the samples of its input.
 type cuts struct {
-	// valueBytesMax is about how many bytes of values there are between two cuts at most.
-	valueBytesMax uint64
-	readSamples   func(pebble.TableInfo) ([]sample, error)
+	sizing      *sizing
+	readSamples func(pebble.TableInfo) ([]sample, error)
 
 	mu sync.Mutex
 	// plans has a function for each running job, by its ID. Its first call reads files.
@@ -37,16 +33,12 @@ type cutPlan struct {
 	unknown bool
 }
 
-func newCuts(memtableBytes uint64) *cuts {
-	return &cuts{
-		valueBytesMax: max(memtablesATable*memtableBytes, tableBytesMin),
-		plans:         map[int]func() cutPlan{},
-	}
-}
+func newCuts(s *sizing) *cuts { return &cuts{sizing: s, plans: map[int]func() cutPlan{}} }
 
-// flushBegins notes a flush. Memtables have no samples, but are seldom too many.
+// flushBegins notes a flush. Memtables have no samples, so it can't be cut.
 func (c *cuts) flushBegins(info pebble.FlushInfo) {
-	c.add(info.JobID, func() cutPlan { return cutPlan{unknown: info.InputBytes > c.valueBytesMax} })
+	plan := cutPlan{unknown: info.InputBytes > c.sizing.tableValueBytes()}
+	c.add(info.JobID, func() cutPlan { return plan })
 }
 
 // compactionBegins notes a compaction. Pebble holds its lock, so the samples are read later.
@@ -107,7 +99,15 @@ func (c *cuts) plan(input []pebble.LevelInfo) cutPlan {
 			all = append(all, samples...)
 		}
 	}
-	return divide(all, c.valueBytesMax)
+	c.sizing.noteInput(valueBytesOf(all))
+	return divide(all, c.sizing.tableValueBytes())
+}
+
+func valueBytesOf(samples []sample) (total uint64) {
+	for _, s := range samples {
+		total += s.valueBytes
+	}
+	return total
 }
 
 func mayHaveVersions(table pebble.TableInfo) bool {
@@ -118,11 +118,10 @@ func mayHaveVersions(table pebble.TableInfo) bool {
 // divide cuts samples into as few equal parts of about bytesMax or less as it can.
 func divide(samples []sample, bytesMax uint64) (plan cutPlan) {
 	samples = joinEqual(samples)
-	total := uint64(0)
-	for _, s := range samples {
-		total += s.valueBytes
-		plan.unknown = plan.unknown || s.valueBytes > bytesMax
-	}
+	total := valueBytesOf(samples)
+	plan.unknown = slices.ContainsFunc(samples, func(s sample) bool {
+		return s.valueBytes > bytesMax
+	})
 	part := total/(total/bytesMax+1) + 1
 	before, due := uint64(0), part
 	for _, s := range samples {

@@ -101,7 +101,7 @@ func wantBound(t *testing.T, e *Engine, valueBytes int) (sizes []uint64) {
 	for _, table := range slices.Concat(levels...) {
 		sizes = append(sizes, table.Properties.NumValuesInValueBlocks*uint64(valueBytes))
 	}
-	if bound := e.events.cuts.valueBytesMax; slices.Max(sizes) > bound+bound/4 {
+	if bound := e.events.sizing.tableValueBytesMax(); slices.Max(sizes) > bound+bound/4 {
 		t.Errorf("tables have value blocks of %d bytes, want up to about %d", sizes, bound)
 	}
 	return sizes
@@ -111,7 +111,7 @@ func wantBound(t *testing.T, e *Engine, valueBytes int) (sizes []uint64) {
 func wantCut(t *testing.T, e *Engine) {
 	t.Helper()
 	sizes := wantBound(t, e, historyValueBytes)
-	if slices.Max(sizes) < e.events.cuts.valueBytesMax/2 || len(sizes) > 16 {
+	if slices.Max(sizes) < e.events.sizing.tableValueBytesMax()/2 || len(sizes) > 16 {
 		t.Errorf("tables have value blocks of only %d bytes", sizes)
 	}
 }
@@ -142,10 +142,10 @@ func TestIngestsCutTablesOfManyVersions(t *testing.T) {
 
 func TestLargeTableWithoutSamplesLosesValueBlocksForOneCompaction(t *testing.T) {
 	h, e := histories[0], openForCuts(t)
-	bound := e.events.cuts.valueBytesMax
-	e.options.BlockPropertyCollectors, e.events.cuts.valueBytesMax = nil, math.MaxUint64
+	memtable := e.events.sizing.memtableBytes
+	e.options.BlockPropertyCollectors, e.events.sizing.memtableBytes = nil, math.MaxInt32
 	h.ingest(t, e) // as an earlier version does
-	e.events.cuts.valueBytesMax = bound
+	e.events.sizing.memtableBytes = memtable
 
 	h.rewrite(t, e)
 	if sizes := wantBound(t, e, historyValueBytes); slices.Max(sizes) > 0 {
@@ -200,7 +200,7 @@ func TestKeysThatDifferOnlyAfterTheirSamplesKeepTheBound(t *testing.T) {
 
 func TestOnlyOneJobPassesForASmallFlush(t *testing.T) {
 	var b borders
-	policy := spanPolicy(&b, newCuts(1<<20))
+	policy := spanPolicy(&b, newCuts(&sizing{memtableBytes: 1 << 20}))
 	for _, c := range []struct {
 		start                byte
 		flushBegins, isFlush bool

@@ -19,6 +19,8 @@ type durable struct {
 	// unflushed is roughly the size of the commits since the start of the last flush,
 	// flushing the size of those that it writes.
 	unflushed, flushing atomic.Int64
+	// asked is set from when a commit has asked for an early flush until a flush ends.
+	asked atomic.Bool
 
 	mu sync.Mutex // held through a flush
 	// flushed is what begun was before the last flush, if every commit had
@@ -28,7 +30,11 @@ type durable struct {
 
 // flushBegins and flushEnds are called alternately by Pebble.
 func (d *durable) flushBegins() { d.flushing.Store(d.unflushed.Swap(0)) }
-func (d *durable) flushEnds()   { d.flushing.Store(0) }
+
+func (d *durable) flushEnds() {
+	d.flushing.Store(0)
+	d.asked.Store(false)
+}
 
 // bytes is roughly the size of the commits that are in no sstable.
 func (d *durable) bytes() uint64 { return uint64(d.unflushed.Load() + d.flushing.Load()) }
@@ -36,10 +42,13 @@ func (d *durable) bytes() uint64 { return uint64(d.unflushed.Load() + d.flushing
 // commit commits and closes b without waiting for the disk.
 func (e *Engine) commit(b *pebble.Batch) error {
 	e.durable.begun.Add(1)
-	e.durable.unflushed.Add(int64(b.Len()))
-	e.events.borders.records.Add(int64(b.Count()))
+	bytes := e.durable.unflushed.Add(int64(b.Len()))
+	records := e.events.borders.records.Add(int64(b.Count()))
 	err := b.Commit(pebble.NoSync)
 	e.durable.ended.Add(1)
+	if err == nil && e.events.sizing.isFlushDue(records, bytes) && !e.durable.asked.Swap(true) {
+		_, err = e.db.AsyncFlush()
+	}
 	return wrap(errors.Join(err, b.Close()), "commit")
 }
 

@@ -16,6 +16,7 @@ type events struct {
 	notices *notices
 	durable *durable
 	borders borders
+	sizing  sizing
 	cuts    *cuts
 	onFlush func()
 	onWork  func(begins bool)
@@ -46,8 +47,8 @@ func newEvents(opts *Options, d *durable) *events {
 		log: opts.Logger, notices: newNotices(opts.Logger),
 		durable: d, onFlush: opts.OnFlush, onWork: opts.OnWork, onFailure: opts.OnFailure,
 		broken: newFailure(), stuck: newFailure(), retries: newRetries(),
-		cuts: newCuts(opts.MemtableBytes),
 	}
+	ev.sizing.memtableBytes, ev.cuts = opts.MemtableBytes, newCuts(&ev.sizing)
 	if ev.onFlush == nil {
 		ev.onFlush = func() {}
 	}

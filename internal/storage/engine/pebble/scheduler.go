@@ -20,11 +20,13 @@ type scheduler struct {
 	on      atomic.Bool
 	running atomic.Int32
 	woken   chan struct{}
+	// onChange is called without Pebble's locks, at the start and after flushes and compactions.
+	onChange func()
 }
 
-func newScheduler() *scheduler {
+func newScheduler(onChange func()) *scheduler {
 	return &scheduler{
-		background: engine.NewBackground(), woken: make(chan struct{}, 1),
+		background: engine.NewBackground(), woken: make(chan struct{}, 1), onChange: onChange,
 	}
 }
 
@@ -43,6 +45,9 @@ func (s *scheduler) wake() {
 
 func (s *scheduler) run() {
 	for {
+		if s.on.Load() {
+			s.onChange()
+		}
 		s.schedule()
 		select {
 		case <-s.woken:

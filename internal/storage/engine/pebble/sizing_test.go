@@ -1,0 +1,55 @@
+package pebble
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestMemoryFollowsTheSizeOfTheStore(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		files, input uint64
+		// flush is 0 if only a full memtable is flushed.
+		flush int64
+		table uint64
+	}{
+		"empty":           {0, 0, 4 * mib, 2 * mib},
+		"small":           {32 * mib, 10 * mib, 8 * mib, 2 * mib},
+		"compresses well": {mib, 256 * mib, 0, 4 * mib},
+		"large":           {10_000 * mib, 0, 0, 24 * mib},
+	} {
+		s := &sizing{memtableBytes: 12 * mib}
+		s.fileBytes.Store(c.files)
+		s.noteInput(c.input)
+		s.noteInput(0)
+		if got := s.tableValueBytes(); got != c.table {
+			t.Errorf("%s: tables of %d bytes, want %d", name, got, c.table)
+		}
+		if c.flush == 0 && s.isFlushDue(0, 12*mib) ||
+			c.flush > 0 && (s.isFlushDue(0, c.flush-1) || !s.isFlushDue(0, c.flush)) {
+			t.Errorf("%s: the flush is not due at %d bytes", name, c.flush)
+		}
+	}
+}
+
+// Pebble by itself flushes at half a memtable at first, and then at a full one.
+func TestSmallStoreFlushesEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const memtable = 3 << 20
+		e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: memtable})
+		defer func() { noError(t, e.Close()) }()
+		for range 400 {
+			b := e.NewBatch()
+			noError(t, b.Set([]byte("a"), make([]byte, 10_000)))
+			noError(t, b.Commit())
+			if synctest.Wait(); e.durable.bytes() > memtable/flushEarliestPart {
+				t.Fatalf("%d bytes are not flushed", e.durable.bytes())
+			}
+		}
+		if flushes := e.db.Metrics().Flush.Count; flushes != 3 {
+			t.Errorf("%d flushes, want 3", flushes)
+		}
+	})
+}
