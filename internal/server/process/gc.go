@@ -1,39 +1,54 @@
 package process
 
 import (
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"sync"
+	"time"
 )
 
 // Go lets the heap grow in proportion to what is live. But a collection takes time only for
 // what has pointers, and most of a server's heap is buffers and cached values. So after each
-// collection the room until the next one is set by the part with pointers.
+// collection the room until the next one is set by the part with pointers, and by how fast the
+// process allocates.
 const (
 	roomPerScanned = 2
 	roomBytesLeast = 16 << 20
+	// Long values fill the room fast. It then grows to last for roomTime, up to roomBytesFast.
+	roomTime      = 80 * time.Millisecond
+	roomBytesFast = 64 << 20
 	// The room is within these percentages of the live heap.
 	roomPercentLeast = 30
 	roomPercentMax   = 600
 )
 
-// paceCollector sets the room of the heap from now on, in place of GOGC. An idle process
-// gives that room back.
-var paceCollector = sync.OnceFunc(func() {
+// paceCollector sets the room of the heap from now on, unless GOGC does.
+func paceCollector() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
 	debug.SetGCPercent(roomPercentMax)
-	releaseWhenIdle()
+	last, allocated := time.Now(), uint64(0)
 	afterCollections(func() {
-		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+		heap := []metrics.Sample{
+			{Name: "/gc/heap/live:bytes"},
+			{Name: "/gc/scan/heap:bytes"},
+			{Name: "/gc/heap/allocs:bytes"},
+		}
 		metrics.Read(heap)
-		debug.SetGCPercent(roomPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64()))
+		total := heap[2].Value.Uint64()
+		rate := float64(total-allocated) / time.Since(last).Seconds()
+		last, allocated = time.Now(), total
+		debug.SetGCPercent(roomPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64(), rate))
 	})
-})
+}
 
 // roomPercent returns by how much a heap may grow that has so many live bytes, and so many to
-// scan.
-func roomPercent(live, scanned uint64) int {
-	room := max(roomPerScanned*scanned, roomBytesLeast)
+// scan, while rate bytes a second are allocated.
+func roomPercent(live, scanned uint64, rate float64) int {
+	fast := uint64(min(rate*roomTime.Seconds(), roomBytesFast))
+	room := max(roomPerScanned*scanned, roomBytesLeast, fast)
 	return int(min(max(100*room/max(live, 1), roomPercentLeast), roomPercentMax))
 }
 

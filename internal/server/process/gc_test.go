@@ -10,15 +10,18 @@ func TestRoomOfHeap(t *testing.T) {
 	const mib = 1 << 20
 	for name, c := range map[string]struct {
 		live, scanned uint64
+		rate          float64
 		want          int
 	}{
-		"empty":        {0, 0, 600},
-		"pointers":     {300 * mib, 300 * mib, 200},
-		"some buffers": {16 * mib, 4 * mib, 100},
-		"half buffers": {400 * mib, 200 * mib, 100},
-		"all buffers":  {4000 * mib, 8 * mib, 30},
+		"empty":            {0, 0, 0, 600},
+		"pointers":         {300 * mib, 300 * mib, 0, 200},
+		"some buffers":     {16 * mib, 4 * mib, 100 * mib, 100},
+		"long values":      {16 * mib, 4 * mib, 400 * mib, 200},
+		"very long values": {16 * mib, 4 * mib, 4000 * mib, 400},
+		"half buffers":     {400 * mib, 200 * mib, 0, 100},
+		"all buffers":      {4000 * mib, 8 * mib, 0, 30},
 	} {
-		if got := roomPercent(c.live, c.scanned); got != c.want {
+		if got := roomPercent(c.live, c.scanned, c.rate); got != c.want {
 			t.Errorf("%s: %d %%, want %d", name, got, c.want)
 		}
 	}

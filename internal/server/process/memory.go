@@ -30,7 +30,7 @@ const (
 // the user has set aside for each node's cache, and no part of the share.
 func shareMemory(nodes int, cacheBytes int64) (int64, error) {
 	if os.Getenv("GOGC") == "" {
-		paceCollector()
+		releaseWhenIdle()
 	}
 	limit := memoryLimit()
 	if limitArenas(limit); limit == 0 {

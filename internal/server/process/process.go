@@ -22,6 +22,7 @@ import (
 // Init prepares the process for any command.
 func Init() {
 	keepFilesPrivate()
+	paceCollector()
 	// gRPC's own log messages are about single clients.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 }
