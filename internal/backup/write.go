@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -180,19 +182,22 @@ func (j *job) count(ctx context.Context, store kv.Store) {
 
 // keysAndLeases writes all keys of a source, and then its leases.
 func (j *job) keysAndLeases(ctx context.Context, from versions.Source) error {
+	// One page is written while the next is read.
+	var writing sync.WaitGroup
+	var failure error
 	err := from.Keys(ctx, kv.Range{}, func(page []kv.KeyValue) error {
-		for i := range page {
-			if err := j.out.key(&page[i]); err != nil {
-				return err
-			}
+		if writing.Wait(); failure != nil {
+			return failure
 		}
 		if j.opts.Progress != nil {
-			written := j.out.written + int64(len(j.out.body))
-			j.opts.Progress(Progress{Keys: j.out.in.keys, Total: j.total, Bytes: written})
+			keys, written := j.out.in.keys+int64(len(page)), j.out.written+int64(len(j.out.body))
+			j.opts.Progress(Progress{Keys: keys, Total: j.total, Bytes: written})
 		}
+		writing.Go(func() { failure = j.writePage(page) })
 		return nil
 	})
-	if errors.Is(err, kv.ErrCompacted) {
+	writing.Wait()
+	if err = cmp.Or(failure, err); errors.Is(err, kv.ErrCompacted) {
 		return fmt.Errorf("backup: the cluster was compacted beyond %v while keys were read "+
 			"at it; keep more of the past, or begin again: %w", from.Head().Revision, err)
 	}
@@ -200,4 +205,13 @@ func (j *job) keysAndLeases(ctx context.Context, from versions.Source) error {
 		return err
 	}
 	return from.Leases(ctx, j.out.lease)
+}
+
+func (j *job) writePage(page []kv.KeyValue) error {
+	for i := range page {
+		if err := j.out.key(&page[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
