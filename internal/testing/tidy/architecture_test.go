@@ -17,7 +17,7 @@ var (
 	// mention matches a function and its file in a sentence.
 	mention = regexp.MustCompile("`(\\w+)` in `(\\w+/\\w+\\.go)`")
 	// packageLine matches a line of the list of packages: its floor, and its name.
-	packageLine = regexp.MustCompile(`(?m)^ ?(\d+)  (\S+) `)
+	packageLine = regexp.MustCompile(`(?m)^ ?(-?\d+)  (\S+) `)
 )
 
 // TestArchitecture looks for the files, functions and packages that ARCHITECTURE.md

@@ -105,7 +105,9 @@ func newEngine(dir string, opts Options) *Engine {
 		reclaimer:   newReclaimer(opts.Pressure),
 	}
 	e.events = newEvents(&opts, &e.durable)
-	e.scheduler = newScheduler(func() { e.events.sizing.fileBytes.Store(filesBytes(e.db.Metrics())) })
+	e.scheduler = newScheduler(func() {
+		e.events.sizing.fileBytes.Store(filesBytes(e.db.Metrics()))
+	})
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
 	e.waiting = cmp.Or(opts.WaitingFS, e.options.FS)
 	return e
