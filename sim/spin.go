@@ -13,8 +13,10 @@ import (
 // A worker spins if it works while no virtual time passes: in pass after pass, or in one that does
 // not end. Either fails the run, with the worker's stack.
 const (
-	// passesMax bounds the consecutive passes at one instant that leave work.
-	passesMax = 2000
+	// passesMax bounds the consecutive passes at one instant that leave work. A pass may copy or
+	// delete a single record, so each record of the engine allows passesPerRecord more.
+	passesMax       = 2000
+	passesPerRecord = 2
 	// eventTimeMax bounds the CPU time of one event.
 	eventTimeMax = 10 * time.Second
 )
@@ -23,15 +25,33 @@ const (
 type passCounter struct {
 	at     Time
 	passes int
+	// records is the number of the engine's records when passes reached passesMax.
+	records int
 }
 
 // spins counts a pass, and reports whether there are too many.
-func (p *passCounter) spins(now Time, more bool) bool {
+func (p *passCounter) spins(now Time, more bool, countRecords func() int) bool {
 	if !more || now != p.at {
 		*p = passCounter{at: now}
 	}
-	p.passes++
-	return p.passes > passesMax
+	if p.passes++; p.passes == passesMax {
+		p.records = countRecords()
+	}
+	return p.passes > passesMax+passesPerRecord*p.records
+}
+
+func (t *thread) countRecords() (count int) {
+	it, err := t.node.engine.NewIter(nil, nil)
+	if err == nil {
+		for ok := it.First(); ok; ok = it.Next() {
+			count++
+		}
+		err = it.Close()
+	}
+	if err != nil {
+		t.node.c.failf("count the records of %v: %v", t.node.id, err)
+	}
+	return count
 }
 
 // sampleStack repeats a pass until another goroutine has seen it within the core.

@@ -25,9 +25,11 @@ func TestEndlessEventFails(t *testing.T) {
 
 func TestEndlessPassesFail(t *testing.T) {
 	var advancing, resting, spinning passCounter
-	for i := range passesMax + 1 {
-		if advancing.spins(Time(i), true) || resting.spins(1, i%10 > 0) ||
-			spinning.spins(1, true) != (i == passesMax) {
+	const last = passesMax + 100*passesPerRecord
+	records := func() int { return 100 }
+	for i := range last + 1 {
+		if advancing.spins(Time(i), true, records) || resting.spins(1, i%10 > 0, records) ||
+			spinning.spins(1, true, records) != (i == last) {
 			t.Fatalf("pass %d: %v, %v, %v", i, advancing, resting, spinning)
 		}
 	}

@@ -136,9 +136,9 @@ func (t *thread) pass(now wire.Instant) {
 	t.node.c.observer.saveBeforeGC(t)
 	eff, more := t.worker.Process(now)
 	// A driven cluster does all long work at one instant, and stepsMax bounds it.
-	if t.node.c.driven == nil && t.passes.spins(t.node.c.now, more) {
-		t.node.c.failf("a worker of %v spins: %d passes at one instant\n%s", t.node.id, passesMax,
-			sampleStack(func() { t.worker.Process(now) }))
+	if t.node.c.driven == nil && t.passes.spins(t.node.c.now, more, t.countRecords) {
+		t.node.c.failf("a worker of %v spins: %d passes at one instant\n%s", t.node.id,
+			t.passes.passes, sampleStack(func() { t.worker.Process(now) }))
 	}
 	t.node.c.observer.observe(t)
 	t.compare(eff)
