@@ -51,17 +51,17 @@ func (l *Ledger) asGuess(
 	}
 }
 
-// Txn is Range for a transaction. One that may write runs only once. If its answer is much longer
-// than expected, and the node has twice its bound already, the error is kv.ErrUncertain.
+// Txn is Range for a transaction, and sets its Shape. One that may write runs only once. If its
+// answer is much longer than expected, and the node has twice its bound already, the error is
+// kv.ErrUncertain.
 func (l *Ledger) Txn(
-	ctx context.Context, req *kv.TxnRequest, run func() (kv.TxnResponse, error),
+	ctx context.Context, limits kv.Limits, req *kv.TxnRequest, run func() (kv.TxnResponse, error),
 ) (resp kv.TxnResponse, h *Hold, err error) {
-	reads, writes := false, false
-	for op := range req.Ops() {
-		writes = writes || op.Put != nil || op.Delete != nil
-		reads = reads || op.Range != nil || op.Put != nil && op.Put.PrevKV ||
-			op.Delete != nil && op.Delete.PrevKV
+	if limits.Measure(req); req.Shape == nil {
+		resp, err = run() // which refuses it
+		return resp, nil, err
 	}
+	reads, writes := req.Shape.Reads, req.Shape.Writes
 	if reads {
 		if h, err = l.reserve(ctx, expected(ctx, Write)); err != nil {
 			return resp, nil, err

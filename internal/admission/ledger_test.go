@@ -142,8 +142,9 @@ func TestWriteRunsOnce(t *testing.T) {
 	for held, want := range map[int64]error{1 << 20: nil, 2 << 20: kv.ErrUncertain} {
 		l, runs := sized(Answers, 1<<20), 0
 		l.Open(t.Context(), Answers).Set(held)
-		req := kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{PrevKV: true}}}}
-		_, _, err := l.Txn(t.Context(), &req, func() (kv.TxnResponse, error) {
+		swap := &kv.PutRequest{Key: []byte("a"), PrevKV: true}
+		req := kv.TxnRequest{Success: []kv.Op{{Put: swap}}}
+		_, _, err := l.Txn(t.Context(), kv.DefaultLimits, &req, func() (kv.TxnResponse, error) {
 			runs++
 			put := kv.PutResponse{Prev: &kv.KeyValue{Value: make([]byte, 100<<10)}}
 			return kv.TxnResponse{Results: []kv.Result{{Put: &put}}}, nil

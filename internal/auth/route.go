@@ -193,10 +193,13 @@ const reroutePause = 5 * time.Millisecond
 // newestTimeout. A tenant that is not found may be new, or have a new shard.
 func (k *Keeper) untilRouted(ctx context.Context, try func() error) error {
 	var deadline time.Time
-	for {
+	return kv.Route(func() error {
 		before, err := k.latest(), try()
+		if err == nil || k.host == nil {
+			return err
+		}
 		isMissing := errors.Is(err, kv.ErrTenantNotFound) && !errors.Is(err, kv.ErrUncertain)
-		if k.host == nil || !isMissing && !errors.Is(err, kv.ErrRerouted) {
+		if !isMissing && !errors.Is(err, kv.ErrRerouted) {
 			return err
 		}
 		if k.latest().sameAs(before) {
@@ -206,7 +209,14 @@ func (k *Keeper) untilRouted(ctx context.Context, try func() error) error {
 			return err
 		}
 		deadline = cmp.Or(deadline, time.Now().Add(newestTimeout))
-		for i := 0; i < int(pollInterval/reroutePause) && k.latest().sameAs(before); i++ {
+		return k.awaitCatalog(ctx, before, deadline)
+	})
+}
+
+// awaitCatalog returns a detour that waits for a view after the given one, or for the next poll.
+func (k *Keeper) awaitCatalog(ctx context.Context, after *view, deadline time.Time) error {
+	return &kv.Detour{Cause: errPaused, Wait: func(time.Time) error {
+		for i := 0; i < int(pollInterval/reroutePause) && k.latest().sameAs(after); i++ {
 			if !(sched.RealTime{}).Sleep(ctx, reroutePause) {
 				return errPaused
 			}
@@ -214,5 +224,6 @@ func (k *Keeper) untilRouted(ctx context.Context, try func() error) error {
 		if time.Now().After(deadline) {
 			return errPaused
 		}
-	}
+		return nil
+	}}
 }

@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,41 +32,57 @@ func (s *Store) errCopying() error {
 }
 
 // route runs a client's request on the side that is in charge: by local in a primary or a fenced
-// cluster, by remote in a follower. It holds the request while neither side is (invariant 5).
+// cluster, by remote in a follower. While neither side is, the request is held (invariant 5).
 func route[T any](
 	ctx context.Context, s *Store, local func(*record) (T, error), remote func(link) (T, error),
 ) (result T, err error) {
-	var began time.Time // a primary reads no clock unless it holds the request
-	for {
-		var r *record
-		if r, err = s.refresh(ctx); err == nil && s.tenant != nil && r.Mode == wire.ModeCopying {
-			r, err = s.read(ctx) // other nodes may serve already
-		}
-		if err != nil {
-			return result, err
-		}
-		if r.Mode == wire.ModeCopying || s.isNew(r.Mode, r.Epoch) {
-			return result, s.errCopying()
-		}
-		if r.Mode != wire.ModeFollowing {
-			if result, err = local(r); !errors.Is(err, kv.ErrFenced) {
-				return result, err
-			}
-		}
-		began = cmp.Or(began, s.cfg.Runtime.Now())
-		if r.Mode == wire.ModeFollowing {
-			result, err = forward(ctx, s, r, remote)
-			if !errors.Is(err, kv.ErrFenced) && !kv.IsUnanswered(err) {
-				return result, err
-			}
-			if s.hasLeft(ctx) {
-				return result, kv.ErrRerouted
-			}
-		}
-		if err = s.hold(ctx, r, began, err); err != nil {
+	if kv.RouteOf(ctx) != 0 { // the guard tries again, and chooses the tenant anew
+		return tryRoute(ctx, s, local, remote)
+	}
+	err = kv.Route(func() (err error) {
+		result, err = tryRoute(ctx, s, local, remote)
+		return err
+	})
+	return result, err
+}
+
+// tryRoute is one try of route. It returns a kv.Detour if neither side is in charge.
+func tryRoute[T any](
+	ctx context.Context, s *Store, local func(*record) (T, error), remote func(link) (T, error),
+) (result T, _ error) {
+	r, err := s.refresh(ctx)
+	if err == nil && s.tenant != nil && r.Mode == wire.ModeCopying {
+		r, err = s.read(ctx) // other nodes may serve already
+	}
+	if err != nil {
+		return result, err
+	}
+	if r.Mode == wire.ModeCopying || s.isNew(r.Mode, r.Epoch) {
+		return result, s.errCopying()
+	}
+	if r.Mode != wire.ModeFollowing {
+		if result, err = local(r); !errors.Is(err, kv.ErrFenced) {
 			return result, err
 		}
 	}
+	began := s.cfg.Runtime.Now() // a primary reads no clock unless it holds the request
+	if r.Mode == wire.ModeFollowing {
+		result, err = forward(ctx, s, r, remote)
+		if !errors.Is(err, kv.ErrFenced) && !kv.IsUnanswered(err) {
+			return result, err
+		}
+		if s.hasLeft(ctx) {
+			return result, kv.ErrRerouted
+		}
+	}
+	return result, s.detour(ctx, r, began, err)
+}
+
+// detour holds a request that has failed under a record.
+func (s *Store) detour(ctx context.Context, under *record, at time.Time, cause error) error {
+	return &kv.Detour{Cause: cause, At: at, Wait: func(since time.Time) error {
+		return s.hold(ctx, under, since, cause)
+	}}
 }
 
 // forward tries a request once in a follower.

@@ -55,7 +55,8 @@ func Enclose(ctx context.Context) Envelope {
 }
 
 // WithRoute returns the context for a request whose tenant was chosen by a version of the shard
-// map. If a later version may choose another, the request fails with ErrRerouted.
+// map. If a later version may choose another, the request fails with ErrRerouted. The caller runs
+// Route, and so takes the detours of the layers below.
 func WithRoute(ctx context.Context, mapVersion uint64) context.Context {
 	e := Enclose(ctx)
 	e.mapVersion = mapVersion

@@ -87,8 +87,8 @@ func (l Limits) CheckWatch(req *WatchRequest) error {
 type Shape struct {
 	// Bytes is its Size. Ops counts its compares and operations.
 	Bytes, Ops int
-	// Writes is set if it may put or delete.
-	Writes bool
+	// Writes is set if it may put or delete, and Reads if its answer may have keys.
+	Writes, Reads bool
 	// PutKeyBytes and PutValueBytes are the longest key and the longest value that it may put.
 	PutKeyBytes, PutValueBytes int
 	// pointEndBytes is the part of Bytes that ends ranges of one key, which clients don't send.
@@ -101,10 +101,20 @@ func (l Limits) CheckTxn(req *TxnRequest) error {
 	return err
 }
 
+// Measure sets req.Shape if the request is valid. If it is not, the store will refuse it.
+func (l Limits) Measure(req *TxnRequest) {
+	if s, err := l.ShapeOf(req); err == nil {
+		req.Shape = &s
+	}
+}
+
 // ShapeOf checks and measures a transaction in one walk. It refuses one that breaks a rule or a
 // limit, whatever the state of the store, with ErrInvalid, ErrTooLarge, ErrTooManyOps,
 // ErrDuplicateKey, and as in etcd ErrKeyNotFound for an operation without a request.
 func (l Limits) ShapeOf(req *TxnRequest) (s Shape, _ error) {
+	if req.Shape != nil {
+		return *req.Shape, nil
+	}
 	if err := l.checkTxn(req, &s, l.OpsMax, 1); err != nil {
 		return s, err
 	}
@@ -128,6 +138,7 @@ func (s *Shape) addRange(r Range) {
 
 func (s *Shape) addPut(put *PutRequest) {
 	s.Bytes, s.Writes = s.Bytes+len(put.Key)+len(put.Value), true
+	s.Reads = s.Reads || put.PrevKV
 	s.PutKeyBytes = max(s.PutKeyBytes, len(put.Key))
 	s.PutValueBytes = max(s.PutValueBytes, len(put.Value))
 }
@@ -139,6 +150,9 @@ const ShortRequestBytes = 4 << 10
 // Size returns the size of all keys and values in req, including nested transactions
 // and both branches. Limits, and all bounds on requests in progress, use it.
 func (req *TxnRequest) Size() int {
+	if req.Shape != nil {
+		return req.Shape.Bytes
+	}
 	size := 0
 	for i := range req.Compares {
 		c := &req.Compares[i]
@@ -218,13 +232,14 @@ func (l Limits) checkOp(op Op, s *Shape, opsMax, depth int) error {
 	case set == 0:
 		return fmt.Errorf("%w: an operation holds no request", ErrKeyNotFound)
 	case op.Range != nil:
+		s.Reads = true
 		s.addRange(op.Range.Range)
 		return l.CheckRange(op.Range)
 	case op.Put != nil:
 		s.addPut(op.Put)
 		return l.checkPut(op.Put)
 	case op.Delete != nil:
-		s.Writes = true
+		s.Writes, s.Reads = true, s.Reads || op.Delete.PrevKV
 		s.addRange(op.Delete.Range)
 		return l.checkBounds(op.Delete.Range)
 	}

@@ -167,3 +167,29 @@ func TestShapeOf(t *testing.T) {
 		t.Error("a range counts as a write")
 	}
 }
+
+func TestMeasureKeepsOnlyTheShapeOfAValidRequest(t *testing.T) {
+	key, one := []byte("a"), kv.PointRange([]byte("a"))
+	for name, c := range map[string]struct {
+		op            kv.Op
+		reads, writes bool
+	}{
+		"put":          {kv.Op{Put: &kv.PutRequest{Key: key}}, false, true},
+		"put, prev":    {kv.Op{Put: &kv.PutRequest{Key: key, PrevKV: true}}, true, true},
+		"delete":       {kv.Op{Delete: &kv.DeleteRequest{Range: one}}, false, true},
+		"delete, prev": {kv.Op{Delete: &kv.DeleteRequest{PrevKV: true}}, true, true},
+		"range":        {kv.Op{Range: &kv.RangeRequest{Range: one}}, true, false},
+	} {
+		req := kv.TxnRequest{Failure: []kv.Op{{Txn: &kv.TxnRequest{Success: []kv.Op{c.op}}}}}
+		size := req.Size()
+		kv.DefaultLimits.Measure(&req)
+		if s := req.Shape; s == nil || s.Reads != c.reads || s.Writes != c.writes ||
+			req.Size() != size {
+			t.Errorf("%s: the shape is %+v", name, s)
+		}
+	}
+	invalid := kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{}}}}
+	if kv.DefaultLimits.Measure(&invalid); kv.DefaultLimits.CheckTxn(&invalid) == nil {
+		t.Error("an empty key passes once it was measured")
+	}
+}

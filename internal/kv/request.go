@@ -174,6 +174,9 @@ type TxnRequest struct {
 	Compares []Compare
 	Success  []Op
 	Failure  []Op
+	// Shape is set by Limits.Measure, so that the layers between an API and the node need not walk
+	// the request again. They change no operation, and the node clears it.
+	Shape *Shape
 }
 
 // DeleteTimeout limits a range delete, which has to count its keys, if the client waits

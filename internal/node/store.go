@@ -96,6 +96,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
+	req.Shape = nil // the core derives other requests from this one
 	// Long keys slow down the engine, which a tenant shares with its neighbors.
 	if s.tenant.IsTenant() && shape.PutKeyBytes > kv.ShortKeyBytes {
 		return kv.TxnResponse{}, kv.Invalid("a key is too long: a tenant's limit is %d bytes",

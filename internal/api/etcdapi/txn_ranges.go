@@ -43,7 +43,7 @@ func (a *API) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 func (a *API) storeTxn(
 	ctx context.Context, req kv.TxnRequest,
 ) (kv.TxnResponse, *admission.Hold, error) {
-	return a.limiters.ledger.Txn(ctx, &req, func() (kv.TxnResponse, error) {
+	return a.limiters.ledger.Txn(ctx, a.limits, &req, func() (kv.TxnResponse, error) {
 		return a.store.Txn(ctx, req)
 	})
 }

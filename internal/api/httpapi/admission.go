@@ -74,7 +74,7 @@ func (a *api) read(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, 
 
 // runTxn is read for a transaction.
 func (a *api) runTxn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	resp, held, err := a.ledger.Txn(ctx, &req, func() (kv.TxnResponse, error) {
+	resp, held, err := a.ledger.Txn(ctx, a.limits, &req, func() (kv.TxnResponse, error) {
 		return a.store.Txn(ctx, req)
 	})
 	held.ReleaseAfter(ctx)
