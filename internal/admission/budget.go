@@ -7,6 +7,9 @@ type Budget struct {
 	Bytes int64
 	// OverheadBytes is for connections, streams, calls and watches. It must be below Bytes.
 	OverheadBytes int64
+	// IsShort, unless nil, reports whether the process is near its limit. The budget then counts
+	// as used: its bounds are estimates, and leave out what peers send.
+	IsShort func() bool
 }
 
 // budget applies a Budget. Each book divides what both its own size and the budget leave, so one
@@ -62,7 +65,7 @@ func (g *budget) freeFor(b *book) int64 {
 	case b.resource.isMemory() && g.Bytes > 0:
 		return max(g.memoryFor(b), floor)
 	case b.unitBytes > 0 && g.OverheadBytes > 0:
-		return max(g.OverheadBytes-g.overhead(), floor) / b.unitBytes
+		return max(g.unlessShort(g.OverheadBytes-g.overhead()), floor) / b.unitBytes
 	}
 	return Unlimited
 }
@@ -70,10 +73,19 @@ func (g *budget) freeFor(b *book) int64 {
 func (g *budget) memoryFor(b *book) int64 {
 	free := g.Bytes - g.held()
 	if b.total > 0 || len(b.lines) == 0 {
-		return free - g.taken()
+		return g.unlessShort(free - g.taken())
 	}
 	for i := range g.books[:b.resource] {
 		free += g.heldByWaiters(&g.books[i])
+	}
+	return free
+}
+
+func (g *budget) isShort() bool { return g.IsShort != nil && g.IsShort() }
+
+func (g *budget) unlessShort(free int64) int64 {
+	if g.isShort() {
+		return 0
 	}
 	return free
 }

@@ -153,3 +153,33 @@ func TestPortsShrinkWithMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestShortageLeavesOnlyTheFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, isShort := budgeted(), false
+		l.budget.IsShort = func() bool { return isShort }
+		loud, _ := dial(t, l, "a:1")
+		quiet, _ := dial(t, l, "b:1")
+		answers, streams := l.Open(loud, Answers), l.Open(loud, Streams)
+		if !answers.Try(8*mib) || !streams.Try(200) {
+			t.Fatal("refused without a shortage")
+		}
+		if isShort = true; answers.Try(mib) || streams.Try(1) {
+			t.Error("a large holder gets more")
+		}
+		if !l.Open(quiet, Answers).Try(20<<10) || !l.Open(quiet, Streams).Try(1) {
+			t.Error("a caller that holds little is refused")
+		}
+		if !awaiting(quiet, l.Open(quiet, LongAnswers), 8*mib)() {
+			t.Error("a kind that nobody holds serves no request")
+		}
+		isGranted := awaiting(loud, answers, mib)
+		if isGranted() {
+			t.Error("a large holder does not wait")
+		}
+		isShort = false
+		if l.Tick(); !isGranted() {
+			t.Error("the wait outlasts the shortage")
+		}
+	})
+}

@@ -93,6 +93,9 @@ func (l *Ledger) Collect(ch chan<- prometheus.Metric) {
 	l.mu.Lock()
 	books, memory, overhead := l.books, l.budget.held()+l.budget.taken(), l.budget.overhead()
 	l.mu.Unlock()
+	if l.budget.isShort() {
+		memory = max(memory, l.budget.Bytes)
+	}
 	if gauge(l.metrics.held, memory, limitMemory); l.budget.Bytes > 0 {
 		gauge(l.metrics.size, l.budget.Bytes, limitMemory)
 	}

@@ -170,6 +170,8 @@ type Config struct {
 	// CacheBytes is the size of the engine's cache, which then comes in addition to
 	// MemoryBytes. With 0 it is a share of that.
 	CacheBytes int64
+	// IsMemoryShort, if set, reports whether the process is near its limit of memory.
+	IsMemoryShort func() bool
 	// FilesMax is how many files the node may have open, its connections included, 0 for
 	// any number.
 	FilesMax int
@@ -215,7 +217,7 @@ func (c Config) withDefaults() Config {
 	if c.hooks.clock == nil {
 		c.hooks.clock = readClock
 	}
-	c.hooks.bounds = cmp.Or(c.hooks.bounds, replica.BoundsFor(c.Limits.RequestBytesMax))
+	c.hooks.bounds = cmp.Or(c.hooks.bounds, c.replicaBounds())
 	if c.hooks.watches == (watch.Bounds{}) {
 		c.hooks.watches = watchBounds(c.MemoryBytes)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
@@ -104,6 +105,14 @@ func logCacheBytes(memoryBytes int64) int64 {
 func (c *Config) recentBytes() int {
 	most := min(max(c.blockCacheBytes()/blocksPerRecent, recentBytesUsual), recentBytesMax)
 	return int(shareOf(c.MemoryBytes, recentDivisor, most))
+}
+
+// replicaBounds returns the bounds of each replica. Up to 16 may fill their buffers of events,
+// which then take a twelfth of the memory.
+func (c *Config) replicaBounds() replica.Bounds {
+	b := replica.BoundsFor(c.Limits.RequestBytesMax)
+	b.EventBytesMax = int(shareOf(c.MemoryBytes, 12*16, int64(b.EventBytesMax)))
+	return b
 }
 
 // ledgerDivisors has the bytes of the node's memory for each unit that callers may hold.

@@ -39,8 +39,9 @@ func Tune(log *slog.Logger, nodes ...*node.Config) error {
 	if err != nil {
 		return err
 	}
-	files := shareFiles(len(nodes), log)
+	files, isShort := shareFiles(len(nodes), log), watchShortage(log)
 	for _, n := range nodes {
+		n.IsMemoryShort = isShort
 		n.MemoryBytes, n.FilesMax, n.OnEngineWork = memory, files, processThreads().noteWork
 		if len(nodes) == 1 && os.Getenv("GOMEMLIMIT") == "" {
 			n.Neighbors = neighbors(n)
