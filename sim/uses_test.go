@@ -142,6 +142,8 @@ func (u uses) checkAll(t *testing.T) {
 			wanted = append(wanted, typ.Name()+"."+field.Name)
 		}
 	}
+	// This field asks for nothing, and the node clears it before the core gets the request.
+	wanted = slices.DeleteFunc(wanted, func(name string) bool { return name == "TxnRequest.Shape" })
 	for target := kv.CompareVersion; target <= kv.CompareLease; target++ {
 		for relation := kv.Equal; relation <= kv.NotEqual; relation++ {
 			wanted = append(wanted,

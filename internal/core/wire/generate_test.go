@@ -89,6 +89,9 @@ func (g *generator) value(v reflect.Value, depth int) {
 		*msg = g.raftMessage()
 		return
 	}
+	if v.Type() == reflect.TypeFor[*kv.Shape]() {
+		return // the node clears it before the core gets the request
+	}
 	if _, ok := unions[v.Type()]; ok {
 		g.union(v, depth)
 		return
