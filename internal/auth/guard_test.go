@@ -363,8 +363,12 @@ func TestTokens(t *testing.T) {
 			return token
 		}
 		token := signIn()
+		other := "B"
+		if token[0] == 'B' { // the first bytes are random
+			other = "C"
+		}
 		for _, forged := range []string{
-			"x", token[:len(token)-1], token + "AAAA", "B" + token[1:],
+			"x", token[:len(token)-1], token + "AAAA", other + token[1:],
 		} {
 			if err := status(forged); !errors.Is(err, auth.ErrToken) {
 				t.Errorf("a forged token: %v", err)
