@@ -18,8 +18,9 @@ func watchDemo(ctx context.Context, cluster server.Group, s *term.Screen) error 
 	go func() { ended <- cluster.Wait(ctx) }()
 	var writes throughput
 	for {
-		statuses := cluster.Statuses(ctx)
-		s.Show(demoState(statuses), writes.measure(statuses, time.Now()))
+		if statuses := cluster.Statuses(ctx); ctx.Err() == nil { // after Ctrl-C no node answers
+			s.Show(demoState(statuses), writes.measure(statuses, time.Now()))
+		}
 		select {
 		case err := <-ended:
 			return err
