@@ -205,12 +205,14 @@ func TestBlobFilesGiveSpaceBack(t *testing.T) {
 	defer func() { noErr(t, e.Close()) }()
 	all := engine.Span{Start: []byte{versionSpace}, End: []byte{versionSpace + 1}}
 	const keys, size = 1000, 8 << 10
-	for i := range keys {
+	for first := 0; first < keys; first += 100 { // so each blob file will keep one value
 		b := e.NewBatch()
-		noErr(t, b.Set(benchKey(i, 7), bytes.Repeat([]byte{byte(i)}, size)))
+		for i := first; i < first+100; i++ {
+			noErr(t, b.Set(benchKey(i, 7), bytes.Repeat([]byte{byte(i)}, size)))
+		}
 		noErr(t, b.Commit())
+		noErr(t, e.Flush())
 	}
-	noErr(t, e.Flush())
 	noErr(t, e.db.Compact(t.Context(), all.Start, all.End, false))
 	before, _ := e.DiskUsage()
 	if before < keys*size || e.Metrics()["blob_file_bytes"] < keys*size {
