@@ -6,7 +6,7 @@
 //
 //	drive ──▶ History: Call …, Watch … ──▶ Judge
 //	                                        │ Past: all changes by revision,
-//	                                        │       as the first witness got them
+//	                                        │       as a witness got them
 //	                                        │ each call gets its position there
 //	                                        ▼
 //	                                      Verdict: impossible answers

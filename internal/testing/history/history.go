@@ -77,7 +77,7 @@ func (h *History) Watching(w *Watch) *Watch {
 }
 
 // Witness adds a watch of everything from the first revision on. The events of the
-// first witness define what has happened.
+// witness that gets furthest define what has happened.
 func (h *History) Witness(node int) *Watch {
 	w := h.Watching(&Watch{Node: node, Start: 1, PrevKV: true, From: "\x00", To: "\x00"})
 	h.mu.Lock()

@@ -39,11 +39,25 @@ func (v *Verdict) fail(at time.Duration, format string, args ...any) {
 	v.Problems = append(v.Problems, &Problem{At: at, Text: fmt.Sprintf(format, args...)})
 }
 
-// Judge checks all calls and watches against the events of the first witness. Nothing
-// may be recorded any more, and every witness must have got the last change.
+// furthestWitness returns the first witness with the latest event. A lease may expire while the
+// witnesses are being stopped, so that only some are told.
+func (h *History) furthestWitness() *Watch {
+	furthest, latest := h.witnesses[0], int64(0)
+	for _, w := range h.witnesses {
+		for e := range w.events() {
+			if e.Mod > latest {
+				furthest, latest = w, e.Mod
+			}
+		}
+	}
+	return furthest
+}
+
+// Judge checks all calls and watches against the events of one witness. Nothing may be recorded any
+// more, and every witness must have got the last write.
 func (h *History) Judge() *Verdict {
 	v := &Verdict{Calls: len(h.calls), Watches: len(h.watches), compacts: h.compacts}
-	v.past = newPast(h.witnesses[0], v.fail)
+	v.past = newPast(h.furthestWitness(), v.fail)
 	v.Revisions = len(v.past.entries)
 	if h.Contiguous {
 		v.Problems = append(v.Problems, h.Gaps()...)

@@ -104,6 +104,15 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestPastIsThatOfTheFurthestWitness(t *testing.T) {
+	h := recorded()
+	h.witnesses = append(h.witnesses, h.watches[0])
+	h.witnesses[0].told = h.witnesses[0].told[:1]
+	if v := h.Judge(); len(v.Problems) > 0 || v.Revisions != 2 {
+		t.Errorf("%d revisions, with %v", v.Revisions, v.Problems)
+	}
+}
+
 // A delete takes the last key of a lease just before its revocation, which is answered first.
 func TestRevokeBesideDelete(t *testing.T) {
 	p := Pair{Key: "k", Value: "v", Create: 2, Mod: 2, Version: 1, Lease: 7}
