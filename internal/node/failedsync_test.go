@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -92,6 +93,10 @@ func failingSync(
 	return errorfs.Wrap(machine, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if killed.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 			return errKilled
+		}
+		// Its goroutines still run. They must not miss a table that the next process has removed.
+		if killed.Load() && op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, ".sst") {
+			select {}
 		}
 		if isFileSync(machine, op) && syncs.Add(1) == skip+1 {
 			machine.FailSync(op.Path)
