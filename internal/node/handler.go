@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -43,7 +44,7 @@ func (h handler) Hello(hello *wire.Hello) error {
 	if err := h.n.checkFormat(hello); err != nil {
 		return err
 	}
-	if err := state.CheckRecovered(hello, h.n.engine); err != nil {
+	if err := state.CheckRecovered(member.Recovered(hello.Recovered), h.n.engine); err != nil {
 		h.n.fail(err)
 		return fmt.Errorf("%s runs with data from before a recovery, and stops", h.n.cfg.Name)
 	}

@@ -138,8 +138,7 @@ func (m *membership) step() error {
 		return step.Stop
 	}
 	m.ask(step.Ask)
-	// A node that stops for a recovery must keep the map of its report, or the plan would be stale.
-	if step.Map != nil && m.cause.Load() == nil {
+	if step.Map != nil {
 		m.shards.Offer(step.Map)
 	}
 	m.publish()

@@ -173,6 +173,11 @@ func (m *Machine) followPeers(st *Status) (step Step) {
 		// After a recovery without a plan, an unknown node may have a map that was given up.
 		if !m.state.Lost.NamesPeers() && r.Map != nil && r.Map.NewerThan(m.state.Map) &&
 			r.Map.Node(m.state.Self.ID) != nil {
+			// A node that has yet to apply a plan must keep its map, or the plan would be stale.
+			err := m.state.CheckRecovered(r.planned, m.engine)
+			if err != nil && !r.Map.IsGone(m.state.Self.ID) {
+				return Step{Stop: err}
+			}
 			m.cfg.Logger.Info("has missed changes of the cluster, and learns them from another "+
 				"node", "address", r.address)
 			step.Map, m.state.Map = r.Map, r.Map

@@ -27,6 +27,8 @@ type Report struct {
 	Directories map[kv.NodeID]kv.Incarnation
 	// HasLeader is Status.HasLeader.
 	HasLeader bool
+	// planned is member.Lost.Planned.
+	planned member.Recovered
 	// address is where the node was asked.
 	address string
 }
@@ -37,6 +39,7 @@ type reportBody struct {
 	Directories map[kv.NodeID]kv.Incarnation `json:"directories"`
 	Nodes       []placement.Node             `json:"nodes,omitempty"`
 	HasLeader   bool                         `json:"has_leader,omitempty"`
+	Planned     []byte                       `json:"planned,omitempty"`
 }
 
 // EncodeReport returns the part of the node's report that its hello lacks. nodes is State.Nodes,
@@ -44,6 +47,7 @@ type reportBody struct {
 func (s *State) EncodeReport(nodes []placement.Node) ([]byte, error) {
 	return json.Marshal(reportBody{
 		Map: s.Map.Encode(), Directories: s.directories(), Nodes: nodes, HasLeader: s.HasLeader,
+		Planned: []byte(s.Lost.Planned()),
 	})
 }
 
@@ -66,6 +70,7 @@ func DecodeReport(h *wire.Hello, encoded []byte) (*Report, error) {
 		r.Map, r.Nodes = &m, slices.Clone(m.Nodes)
 	}
 	r.Directories, r.HasLeader = body.Directories, body.HasLeader
+	r.planned = member.Recovered(body.Planned)
 	if body.Nodes != nil {
 		r.Nodes = body.Nodes
 	}

@@ -154,13 +154,12 @@ func refusedAsNew(reason string) error {
 		"created with", reason)
 }
 
-// CheckRecovered returns an error, which stops the node, if a peer's hello shows that the engine
-// has a replica from before a recovery. A directory that has replaced a lost one has none.
-func (s *State) CheckRecovered(h *wire.Hello, e engine.Reader) error {
+// CheckRecovered returns an error, which stops the node, if the engine has a replica from before a
+// recovery that a peer has told of. A directory that has replaced a lost one has none.
+func (s *State) CheckRecovered(recovered member.Recovered, e engine.Reader) error {
 	if s.Role == wire.RoleUndecided {
 		return nil // it discards what was restored into it
 	}
-	recovered := member.Recovered(h.Recovered)
 	for shard, epoch := range recovered.All() {
 		if shard == member.AllShards {
 			if err := recovery.CheckApplied(e, epoch, recovered.LastTenant()); err != nil {

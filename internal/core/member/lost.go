@@ -61,10 +61,13 @@ func (l Lost) Has(peer kv.NodeID, inc kv.Incarnation) bool {
 	return ok
 }
 
+// Planned returns the mark of MarkRecovered, which holds for every peer.
+func (l Lost) Planned() Recovered { return l[anyPeer][0] }
+
 // Without returns the shards that went on without a peer. By these, a directory of it that this
 // node has never met can tell whether it is a lost one or has taken the place of that.
 func (l Lost) Without(peer kv.NodeID) (all Recovered) {
-	all = l[anyPeer][0]
+	all = l.Planned()
 	for _, shards := range l[peer] {
 		all = all.join(shards)
 	}
