@@ -32,16 +32,16 @@ func actsInTenant(name string) bool {
 // withCredentials adds a call's credentials and account to ctx. Unary calls skip this while
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.
-func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
-	tenant := strings.Join(metadata.ValueFromIncomingContext(ctx, tenantKey), ",")
+func withCredentials(
+	ctx context.Context, md metadata.MD, users *auth.Keeper, stream bool,
+) context.Context {
+	tenant := strings.Join(md[tenantKey], ",")
 	if users == nil || users.Open() && tenant == "" && !stream && !users.HasAuditLog() {
 		return ctx
 	}
 	c := credentialsOf(ctx)
-	if c.Tenant = tenant; tenant == "" &&
-		len(metadata.ValueFromIncomingContext(ctx, follow.StandbyKey)) > 0 {
-		c.Tenant = auth.StandbyTenant
-		c.Behalf = strings.Join(metadata.ValueFromIncomingContext(ctx, follow.BehalfKey), ",")
+	if c.Tenant = tenant; tenant == "" && len(md[follow.StandbyKey]) > 0 {
+		c.Tenant, c.Behalf = auth.StandbyTenant, strings.Join(md[follow.BehalfKey], ",")
 	}
 	return admission.WithAccount(auth.NewContext(ctx, c), users.Account(ctx, c))
 }

@@ -60,7 +60,7 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
 	) (answer any, err error) {
 		started.Inc()
-		request := g.meter.Begin(ctx, name)
+		md, request := grpcserver.Metadata(ctx), g.meter.Begin(ctx, name)
 		if !waits {
 			grpcserver.EndAfterResponse(ctx, request)
 			ctx = request
@@ -78,7 +78,7 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			}
 			methodMetrics.observe(err, request.Age())
 		}()
-		ctx = withCredentials(ctx, g.users, false)
+		ctx = withCredentials(ctx, md, g.users, false)
 		if err := g.admitCaller(ctx, name, rated); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,8 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 			active.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
-		ctx := withCredentials(stream.Context(), g.users, true)
+		ctx := stream.Context()
+		ctx = withCredentials(ctx, grpcserver.Metadata(ctx), g.users, true)
 		ctx, release := g.admitter.trackStream(ctx, name)
 		defer release()
 		if err := g.admitCaller(ctx, name, isRated(name)); err != nil {

@@ -2,25 +2,21 @@ package grpcserver
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 )
 
-// callContext is the context of a call. It ends with the deadline of the call, or when
-// cancel is called. Its values come from a context that many calls share. The channel
-// and the timer are made only when Done is called.
+// callContext is the context of a call. It ends when cancel is called, which the connection does
+// at the deadline. Its values come from a context that many calls share. The channel is made only
+// when Done is called.
 type callContext struct {
 	values   context.Context
 	deadline time.Time
-	// onDeadline is called once when the deadline passes, if Done was called before.
-	onDeadline func()
 
-	mu    sync.Mutex
-	err   error
-	done  chan struct{}
-	timer *time.Timer
+	mu   sync.Mutex
+	err  error
+	done chan struct{}
 	// afterFuncs are called when the context ends.
 	afterFuncs []*func()
 }
@@ -38,14 +34,8 @@ func (l *callContext) Done() <-chan struct{} {
 		return l.done
 	}
 	l.done = make(chan struct{})
-	switch {
-	case l.err != nil:
+	if l.err != nil {
 		close(l.done)
-	case !l.deadline.IsZero():
-		l.timer = time.AfterFunc(time.Until(l.deadline), func() {
-			l.cancel(context.DeadlineExceeded)
-			l.onDeadline()
-		})
 	}
 	return l.done
 }
@@ -54,7 +44,7 @@ func (l *callContext) Done() <-chan struct{} {
 func (l *callContext) Err() error {
 	l.mu.Lock()
 	err := l.err
-	if err == nil && !l.deadline.IsZero() && !time.Now().Before(l.deadline) {
+	if err == nil && !l.deadline.IsZero() && time.Until(l.deadline) <= 0 {
 		err = context.DeadlineExceeded
 	}
 	ended := l.err != nil
@@ -99,9 +89,6 @@ func (l *callContext) cancel(err error) {
 		return
 	}
 	l.err = err
-	if l.timer != nil && !errors.Is(err, context.DeadlineExceeded) {
-		l.timer.Stop() // otherwise the timer still has to call onDeadline
-	}
 	if l.done != nil {
 		close(l.done)
 	}

@@ -58,6 +58,7 @@ type conn struct {
 	openAtEnd []*stream
 	failure   error
 	liveness  liveness
+	deadlines deadlineTimer
 }
 
 // readState is used only by the goroutine that reads.
@@ -247,6 +248,7 @@ func (c *conn) removeStreamsLocked() []*stream {
 		st.wakeLocked()
 	}
 	clear(c.streams)
+	c.deadlines.stop()
 	c.openAtEnd = append(c.openAtEnd, streams...)
 	c.out.resumeReader.Broadcast()
 	return streams

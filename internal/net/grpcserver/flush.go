@@ -167,16 +167,16 @@ func (st *stream) waitLocked() {
 	st.canSend.Wait()
 }
 
+// wake is wakeLocked without c.mu.
+func (st *stream) wake() {
+	st.conn.mu.Lock()
+	defer st.conn.mu.Unlock()
+	st.wakeLocked()
+}
+
 // wakeLocked wakes the goroutine that waits to send. c.mu is held.
 func (st *stream) wakeLocked() {
 	if st.canSend != nil {
 		st.canSend.Broadcast()
 	}
-}
-
-// wake is called when the deadline of the call passes.
-func (st *stream) wake() {
-	st.conn.mu.Lock()
-	defer st.conn.mu.Unlock()
-	st.wakeLocked()
 }

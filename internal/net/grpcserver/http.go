@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
@@ -131,7 +131,7 @@ func (st *stream) refuseRelay(cause error, method string) {
 		st.abort(http2.ErrCodeRefusedStream)
 		return
 	}
-	st.deadline = time.Now()
+	st.cancel(context.DeadlineExceeded)
 	st.sendHTTPHeader(&http.Response{
 		StatusCode: http.StatusServiceUnavailable,
 		Header:     http.Header{"Content-Type": {"text/plain"}, "Retry-After": {"1"}},

@@ -23,6 +23,7 @@ type stream struct {
 	conn      *conn
 	id        uint32
 	method    *method
+	md        metadata.MD
 	input     input
 	handler   handlerState
 	admission admission
@@ -40,6 +41,16 @@ type stream struct {
 
 	// header and trailer are metadata set by the handler. Only its goroutine uses them.
 	header, trailer metadata.MD
+}
+
+// Metadata is metadata.FromIncomingContext, but copies nothing for the context that a connection
+// has given to a handler. The result must not be changed.
+func Metadata(ctx context.Context) metadata.MD {
+	if st, ok := ctx.(*stream); ok {
+		return st.md
+	}
+	md, _ := metadata.FromIncomingContext(ctx)
+	return md
 }
 
 // Measurement measures a call.
@@ -69,12 +80,11 @@ func (c *conn) openStream(id uint32, endStream bool, r request) {
 		c.refuseAdmission(id, endStream, err)
 		return
 	}
-	st := &stream{conn: c, id: id, method: r.method, admission: admitted}
+	st := &stream{conn: c, id: id, method: r.method, md: r.md, admission: admitted}
 	st.values = r.ctx
 	st.input.gzipped = r.gzipped
 	if r.hasTimeout {
 		st.deadline = time.Now().Add(r.timeout)
-		st.onDeadline = st.wake
 	}
 	if !c.addStream(st) {
 		st.cancelBeforeStart(codes.Unavailable)
@@ -103,6 +113,7 @@ func (c *conn) addStream(st *stream) bool {
 	}
 	c.lastID = st.id
 	c.streams[st.id] = st
+	c.expireByLocked(st.deadline)
 	return true
 }
 

@@ -1,7 +1,7 @@
 package grpcserver
 
 import (
-	"sync"
+	"runtime"
 	"sync/atomic"
 )
 
@@ -13,8 +13,7 @@ const idleMax = 512
 type workers struct {
 	calls   chan unaryCall
 	idle    atomic.Int32
-	stopped chan struct{}
-	once    sync.Once
+	stopped atomic.Bool
 }
 
 type unaryCall struct {
@@ -22,12 +21,19 @@ type unaryCall struct {
 	message *buffer
 }
 
-func (w *workers) init() {
-	w.calls, w.stopped = make(chan unaryCall), make(chan struct{})
-}
+func (w *workers) init() { w.calls = make(chan unaryCall) }
 
 // stop ends the idle goroutines, and the others after their calls.
-func (w *workers) stop() { w.once.Do(func() { close(w.stopped) }) }
+func (w *workers) stop() {
+	w.stopped.Store(true)
+	for w.idle.Load() > 0 {
+		select {
+		case w.calls <- unaryCall{}:
+		default:
+			runtime.Gosched()
+		}
+	}
+}
 
 // startUnary runs a call on an idle goroutine, or on a new one.
 func (s *Server) startUnary(st *stream, message *buffer) {
@@ -42,18 +48,12 @@ func (s *Server) startUnary(st *stream, message *buffer) {
 // runCalls runs a call, and then others until too many goroutines are idle.
 func (s *Server) runCalls(call unaryCall) {
 	w := &s.workers
-	for {
+	for call.stream != nil {
 		call.stream.serveUnary(call.message)
 		call = unaryCall{}
-		if w.idle.Add(1) > idleMax {
-			w.idle.Add(-1)
-			return
+		if w.idle.Add(1) <= idleMax && !w.stopped.Load() {
+			call = <-w.calls
 		}
-		select {
-		case call = <-w.calls:
-			w.idle.Add(-1)
-		case <-w.stopped:
-			return
-		}
+		w.idle.Add(-1)
 	}
 }
