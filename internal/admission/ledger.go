@@ -20,7 +20,7 @@ type Config struct {
 	// MemoryBytes is the node's memory, 0 if that is unknown. A small node has lower ports.
 	MemoryBytes int64
 	Budget      Budget
-	// Now must be safe for concurrent use; nil is time.Now.
+	// Now must be safe for concurrent use; nil is the monotonic clock.
 	Now func() time.Time
 	// Log gets the refusals.
 	Log *slog.Logger
@@ -56,7 +56,8 @@ func NewLedger(cfg Config) *Ledger {
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	if cfg.Now == nil {
-		cfg.Now = time.Now
+		began := time.Now() // which reads two clocks, and time.Since only one
+		cfg.Now = func() time.Time { return began.Add(time.Since(began)) }
 	}
 	l := &Ledger{
 		cfg: cfg, began: cfg.Now(), conns: map[ConnID]*Conn{},

@@ -26,7 +26,7 @@ func (r *resources) newLedger() *admission.Ledger {
 	budget := budgetOf(r.cfg.MemoryBytes)
 	budget.IsShort = r.cfg.IsMemoryShort
 	l := admission.NewLedger(admission.Config{
-		RequestTimeout: r.cfg.RequestTimeout, Now: time.Now, Log: r.log,
+		RequestTimeout: r.cfg.RequestTimeout, Log: r.log,
 		MemoryBytes: r.cfg.MemoryBytes, Budget: budget,
 		BurstBytes: pendingWriteBytes(r.cfg.MemoryBytes),
 		Waited:     func(ctx context.Context, since time.Time) { meter.From(ctx).AddWait(since) },
