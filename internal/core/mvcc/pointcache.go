@@ -13,8 +13,8 @@ import (
 // It approximates LRU with two generations. When the young generations of a pool fill half of it,
 // the old ones are dropped. A hit moves a key to the young generation.
 //
-// A put needs the previous revisions, but not the value. So long values are cached only for keys
-// that are read, and so are all but the shortest once there is an old generation.
+// A put needs the previous revisions, but not the value. So all but the shortest values are cached
+// only for keys that are read.
 type PointCache struct {
 	// A key is in at most one of them.
 	young, old pointTable
@@ -79,11 +79,7 @@ func (c *PointCache) learn(v version, found, read bool) {
 // set gives a young entry a version, and returns the value that it keeps. wasRead means that this
 // value, or an earlier one, was read.
 func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) []byte {
-	unreadMax := cost.LongValueBytes
-	if c.old.len() > 0 {
-		unreadMax = unreadValueBytesMax
-	}
-	if n := len(v.Value); n > c.pool.valueBytesMax() || n > unreadMax && !wasRead {
+	if n := len(v.Value); n > c.pool.valueBytesMax() || n > unreadValueBytesMax && !wasRead {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {
@@ -95,7 +91,7 @@ func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) []
 	return v.Value
 }
 
-// unreadValueBytesMax is the longest value that a full cache keeps although nobody has read it.
+// unreadValueBytesMax is the longest value that is cached although nobody has read it.
 const unreadValueBytesMax = 160
 
 func (c *PointCache) add(hash uint32, key []byte, e pointEntry) *pointEntry {

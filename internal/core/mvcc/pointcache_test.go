@@ -303,12 +303,12 @@ func TestPointCacheIsLimited(t *testing.T) {
 }
 
 // Values that nobody reads make way for the revisions of more keys, which is all that puts need.
-// They stay in a cache that was never half full, and in the cache of ranges.
+// They stay in the cache of ranges.
 func TestUnreadValuesMakeRoom(t *testing.T) {
 	for _, c := range []struct {
 		keys               int
 		listed, keepsValue bool
-	}{{keys: 100, keepsValue: true}, {keys: 1000}, {keys: 1000, listed: true, keepsValue: true}} {
+	}{{keys: 100}, {keys: 1000}, {keys: 1000, listed: true, keepsValue: true}} {
 		e, value := memory.New(), make([]byte, 4000)
 		bounds := CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 1 << 20, RangeBytesMax: 64 << 20}
 		reader := &countedReader{Reader: e}

@@ -52,6 +52,8 @@ const (
 	// the replaced versions take too much of it.
 	writtenMax   = 1 << 16
 	replacedPart = 4
+	// Beyond replacedBytesFew they also take at most one part in heldPart of what is cached.
+	replacedBytesFew, heldPart = 4 << 20, 8
 )
 
 func newRangeCache(pool *CachePool) *rangeCache {
@@ -144,7 +146,8 @@ func (l *rangeCache) write(r *cachedRange, v version) {
 	l.grow(n.cachedSize())
 	l.resize(r, n.cachedSize()-oldBytes)
 	l.written = append(l.written, n)
-	replacedMax := l.pool.bounds.RangeBytesMax / replacedPart / l.pool.listing
+	replacedMax := min(l.pool.bounds.RangeBytesMax/replacedPart,
+		max(l.pool.rangesBytes/heldPart, replacedBytesFew)) / l.pool.listing
 	for len(l.written) > writtenMax || l.replacedBytes > replacedMax {
 		l.dropReplaced(l.written[0])
 		l.written[0] = nil

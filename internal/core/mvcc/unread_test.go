@@ -160,10 +160,7 @@ func TestListsShareValuesWithPointCache(t *testing.T) {
 	for i := range byte(keys) {
 		value := bytes.Repeat([]byte{i}, 4000)
 		w := Write{Key: []byte{'a' + i}, Value: value, Create: v.Current + 1, Version: 1}
-		if i == keys-unread {
-			points.pool.makeRoom(bounds.BytesMax) // unread values are left out from now on
-		}
-		points.learn(version{key: w.Key}, false, false) // as a put does
+		points.learn(version{key: w.Key}, false, i < keys-unread) // as a get or a put does
 		v.write(t, e, w)
 	}
 	for _, want := range []int{unread, 0} {
