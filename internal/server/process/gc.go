@@ -13,13 +13,12 @@ import (
 // collection the room until the next one is set by the part with pointers, and by how fast the
 // process allocates.
 const (
-	roomPerScanned = 2
 	roomBytesLeast = 16 << 20
 	// Long values fill the room fast. It then grows to last for roomTime, up to roomBytesFast.
 	roomTime      = 80 * time.Millisecond
 	roomBytesFast = 64 << 20
 	// The room is within these percentages of the live heap.
-	roomPercentLeast = 30
+	roomPercentLeast = 15
 	roomPercentMax   = 600
 )
 
@@ -48,7 +47,7 @@ func paceCollector() {
 // scan, while rate bytes a second are allocated.
 func roomPercent(live, scanned uint64, rate float64) int {
 	fast := uint64(min(rate*roomTime.Seconds(), roomBytesFast))
-	room := max(roomPerScanned*scanned, roomBytesLeast, fast)
+	room := max(scanned, roomBytesLeast, fast)
 	return int(min(max(100*room/max(live, 1), roomPercentLeast), roomPercentMax))
 }
 
