@@ -14,12 +14,17 @@ import (
 // process allocates.
 const (
 	roomBytesLeast = 16 << 20
-	// Long values fill the room fast. It then grows to last for roomTime, up to roomBytesFast.
-	roomTime      = 80 * time.Millisecond
-	roomBytesFast = 64 << 20
+	// Long values fill the room fast. It then grows, up to roomBytesFast, to last for roomTime and
+	// for some times as long as a collection takes: roomTimePerMiB of what that scans.
+	roomTime       = 80 * time.Millisecond
+	roomTimePerMiB = 12 * time.Millisecond
+	roomBytesFast  = 64 << 20
 	// The room is within these percentages of the live heap.
 	roomPercentLeast = 15
 	roomPercentMax   = 600
+	// A heap of largeBytes is mostly a block cache, whose misses make much garbage.
+	largeBytes       = 512 << 20
+	roomPercentLarge = 30
 )
 
 // paceCollector sets the room of the heap from now on, unless GOGC does.
@@ -32,7 +37,7 @@ func paceCollector() {
 	afterCollections(func() {
 		heap := []metrics.Sample{
 			{Name: "/gc/heap/live:bytes"},
-			{Name: "/gc/scan/heap:bytes"},
+			{Name: "/gc/scan/total:bytes"},
 			{Name: "/gc/heap/allocs:bytes"},
 		}
 		metrics.Read(heap)
@@ -46,9 +51,14 @@ func paceCollector() {
 // roomPercent returns by how much a heap may grow that has so many live bytes, and so many to
 // scan, while rate bytes a second are allocated.
 func roomPercent(live, scanned uint64, rate float64) int {
-	fast := uint64(min(rate*roomTime.Seconds(), roomBytesFast))
+	lasts := roomTime + roomTimePerMiB*time.Duration(scanned>>20)
+	fast := uint64(min(rate*lasts.Seconds(), roomBytesFast))
 	room := max(scanned, roomBytesLeast, fast)
-	return int(min(max(100*room/max(live, 1), roomPercentLeast), roomPercentMax))
+	least := uint64(roomPercentLeast)
+	if live >= largeBytes {
+		least = roomPercentLarge
+	}
+	return int(min(max(100*room/max(live, 1), least), roomPercentMax))
 }
 
 // afterCollections calls f after each garbage collection.

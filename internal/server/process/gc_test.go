@@ -16,10 +16,12 @@ func TestRoomOfHeap(t *testing.T) {
 		"empty":            {0, 0, 0, 600},
 		"pointers":         {300 * mib, 300 * mib, 0, 100},
 		"some buffers":     {16 * mib, 4 * mib, 100 * mib, 100},
-		"long values":      {16 * mib, 4 * mib, 400 * mib, 200},
+		"long values":      {16 * mib, 4 * mib, 250 * mib, 200},
 		"very long values": {16 * mib, 4 * mib, 4000 * mib, 400},
+		"many callers":     {100 * mib, 35 * mib, 100 * mib, 50},
 		"half buffers":     {400 * mib, 200 * mib, 0, 50},
-		"all buffers":      {4000 * mib, 8 * mib, 0, 15},
+		"all buffers":      {400 * mib, 8 * mib, 0, 15},
+		"a large cache":    {4000 * mib, 8 * mib, 0, 30},
 	} {
 		if got := roomPercent(c.live, c.scanned, c.rate); got != c.want {
 			t.Errorf("%s: %d %%, want %d", name, got, c.want)

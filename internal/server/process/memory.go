@@ -18,7 +18,7 @@ const memoryPercent = 75
 const (
 	// cacheCostPercent is what a cache of the engine takes, with the room that the collector
 	// needs for the blocks that it has dropped.
-	cacheCostPercent = 130
+	cacheCostPercent = 100 + roomPercentLarge
 	// restBytesLeast must be left beside a cache that the user sets, or half of a smaller
 	// memory.
 	restBytesLeast = 512 << 20
