@@ -26,6 +26,7 @@ const frozenSeeds = 60
 // on. Reads that ask a quorum, as they do by default, are never stale. Nor are the answers
 // about leases, or the progress of watches.
 func TestStoppedClocks(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for seed := range suite.Size[uint64](4, frozenSeeds/3) {
 		cfg := frozen(seed, replica.ReadQuorum)
 		if seed%2 == 1 { // then nodes read ranges from their own copies

@@ -17,6 +17,7 @@ const orphanMax = 1800 * time.Millisecond
 
 // A coordinator dies at each step of its transactions, and stays away.
 func TestOrphanedLocksGo(t *testing.T) {
+	suite.SkipIfQuick(t)
 	steps := map[string]StepFault{
 		"prepare sent":      {step: stepPrepare},
 		"prepared received": {step: stepPrepared, receiver: true},

@@ -1,8 +1,13 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
+)
 
 func TestSteeringOvertakesWrites(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const seeds = 10
 	for seed := range uint64(seeds) {
 		r := run(t, Steered(seed, WriteOvertaken))

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // countingHost counts the bytes of the record that are written and read.
@@ -129,6 +130,7 @@ func TestCostOfChangeDoesNotGrowWithRecord(t *testing.T) {
 }
 
 func TestAmendedRecordHasWhatChangesMake(t *testing.T) {
+	suite.SkipIfQuick(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, rng := newPopulace(t, 700), rand.New(rand.NewPCG(1, 2))
 		want, rewrites := c.nodes[0].known.Load().tables, 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // withBothTokens runs a test with Miruvor's own tokens, and with JSON Web Tokens.
@@ -115,6 +116,7 @@ func TestExpiredSignOutsMakeRoom(t *testing.T) {
 
 // TestSignOutsAreBounded: at its limit a user loses all tokens until then, and no other user does.
 func TestSignOutsAreBounded(t *testing.T) {
+	suite.SkipIfQuick(t)
 	withBothTokens(t, func(c *cluster, _ auth.Policy) {
 		c.change(auth.GrantRole("alice", auth.Root))
 		ended := c.signOuts("alice", 255)

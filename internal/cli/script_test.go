@@ -48,6 +48,10 @@ func TestMain(m *testing.M) {
 	})
 }
 
+const quickScripts = `client_alarm client_backup client_help client_keys client_lease client_load
+	client_pipe client_scan client_shell client_status client_txn client_usage client_watch
+	node_start node_etcd node_etcd_urls node_join node_tls node_restore`
+
 // TestScripts runs testdata/*.txtar, with the command as a process. The scripts called
 // node_* run real nodes; the others have a server with a fake store at
 // $MIRUVOR_ENDPOINTS. $PORT1 to $PORT12 are free.
@@ -61,9 +65,10 @@ func TestScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !suite.Long() && !testing.Short() { // the quick suite has a sample of real nodes
-		for _, name := range []string{"start", "etcd", "etcd_urls", "join", "tls", "restore"} {
-			files = append(files, "testdata/node_"+name+".txtar")
+	if !suite.Long() && !testing.Short() { // the quick suite has a sample of both kinds
+		files = nil
+		for name := range strings.FieldsSeq(quickScripts) {
+			files = append(files, "testdata/"+name+".txtar")
 		}
 	}
 	testscript.Run(t, testscript.Params{

@@ -188,6 +188,7 @@ func tablesBytes(t testing.TB, dir string) int {
 
 // A serializable read asks no oracle, and its shard may not have the floor yet.
 func TestSerializableReadAfterCompactionOfManyShards(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newClusterOf(t, 1, Cluster{Shards: 300}, Config{Durability: DurabilityMemory, Workers: 1})
 	c.awaitReady(0)

@@ -27,6 +27,7 @@ var (
 // must have all that was acknowledged, or refuse and name a file and an offset. Then
 // the check must find the damage as well.
 func TestCorruptFiles(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	count := cmp.Or(*corruptCount, suite.Size(6, 24))
 	dirs := saveDirs(t)

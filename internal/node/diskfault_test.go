@@ -129,6 +129,7 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 // TestDiskThatFillsUp fills the disk to its last byte, without a warning to the node. The node
 // refuses puts, and goes on by itself once there is room.
 func TestDiskThatFillsUp(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for _, files := range []string{"/log/", ".sst", "MANIFEST"} {
 		faulty := faultfs.New(vfs.NewMem(), 1)

@@ -34,6 +34,7 @@ func TestOldReleaseCanNotJoin(t *testing.T) {
 
 // The previous release is a peer until a restore has used a feature that it lacks.
 func TestNewFormatBarsPreviousRelease(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, 1, DurabilityOS)
 	c.awaitAll()

@@ -21,6 +21,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // heldTables is a file system that creates no tables while it is locked: what the engine
@@ -41,6 +42,7 @@ func (h *heldTables) String() string { return "held tables" }
 // its storage engine has any of that on disk. After a recovery, watches see these writes,
 // and the keys end with their lease.
 func TestRecoverAfterMerge(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	disk, tables := vfs.NewCrashableMem(), new(heldTables)
 	n, err := Start(Config{
@@ -146,6 +148,7 @@ func watched(t *testing.T, n *Node, from kv.Revision, want int) int {
 // TestRecoverWithoutMergedShard: the node has no copy of the only shard that is left after
 // a merge. It starts empty, and its revisions come from the oracle as before.
 func TestRecoverWithoutMergedShard(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	disk := vfs.NewMem()
 	n := startAlone(t, disk)

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // beforeWrites calls do before each write or sync of a disk, one call at a time.
@@ -41,6 +42,7 @@ func crashOf(disk *vfs.MemFS, percent int, rng *rand.Rand) *vfs.MemFS {
 // the disk has nothing, or an unfinished restore, which is refused and can be repeated;
 // once Restore has returned, it has everything.
 func TestRestoreSurvivesPowerLoss(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	o := takeOriginal(t)
 	unfinished := 0

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 type spanReceiver struct {
@@ -33,6 +34,7 @@ func (r spanReceiver) Export(
 // TestTracing: a put continues its caller's trace, with stages and without its value. A put
 // without a trace begins none.
 func TestTracing(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // cluster has records and a revision, which one of its nodes assigns.
@@ -131,6 +132,7 @@ func TestAt(t *testing.T) {
 
 // After days of constant writes, the line has the size and precision that the manual states.
 func TestThin(t *testing.T) {
+	suite.SkipIfQuick(t)
 	var line Line
 	for i := int64(1); i <= 4*86_400*4; i++ {
 		line = line.Add(Sample{kv.Revision(1000 * i), 250 * i, 250 * (i + 1)})

@@ -19,7 +19,7 @@ var (
 // many seeds have to reach all that a test wants.
 const many = 60
 
-func seeds() uint64 { return cmp.Or(*seedsFlag, suite.Size[uint64](15, many)) }
+func seeds() uint64 { return cmp.Or(*seedsFlag, suite.Size[uint64](8, many)) }
 
 func run(t *testing.T, seed uint64) Result {
 	cryptotest.SetGlobalRandom(t, seed)

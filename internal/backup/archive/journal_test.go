@@ -25,6 +25,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -361,6 +362,7 @@ func TestJournalAfterARestart(t *testing.T) {
 
 // What only the first node has read outlasts its job, and goes with its backup.
 func TestPartialJournal(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, interrupt := range map[string]func(*host){
 		"two restarts": func(h *host) {
 			for range 2 {
@@ -463,6 +465,7 @@ func TestTenantDespiteDamageToOtherFiles(t *testing.T) {
 }
 
 func TestNoTenantSpoilsTheJournal(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, spoil := range map[string]func(*host, *shard){
 		"no quorum": func(_ *host, a *shard) { a.isDown.Store(true) },
 		"hangs":     func(_ *host, a *shard) { a.isHung.Store(true) },

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // fakeS3 is as much of an S3 store as an archive uses. Real ones are tested in clients/s3.
@@ -216,6 +218,7 @@ func TestFoldersMayBeObjects(t *testing.T) {
 // TestBucketFails: an upload that ends in the middle leaves nothing that looks like a backup,
 // and what it left is removed later.
 func TestBucketFails(t *testing.T) {
+	suite.SkipIfQuick(t)
 	f, a := newFakeS3(t)
 	f.partsMax = 2
 	parts := 0

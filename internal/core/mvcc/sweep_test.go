@@ -22,7 +22,7 @@ import (
 // TestSweep holds sweeps against brute force: random writes, floors that are
 // raised again and again, parts of random size, sweeps given up half way.
 func TestSweep(t *testing.T) {
-	seeds := suite.Size(100, 400)
+	seeds := suite.Size(30, 400)
 	for seed := range seeds {
 		newGarden(t, uint64(seed), memory.New()).run(12)
 	}

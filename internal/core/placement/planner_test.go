@@ -386,6 +386,7 @@ func TestManyNodesComeToRest(t *testing.T) {
 
 // A zone is lost, a third of all nodes. The others get its copies, as evenly as before.
 func TestLostZoneComesToRest(t *testing.T) {
+	suite.SkipIfQuick(t)
 	w := newWorld(t, 3, 1)
 	w.m = largeMap(90, 900)
 	for _, n := range w.m.Nodes {

@@ -155,6 +155,7 @@ func (w *saturable) finds(kind kv.FindingKind) bool {
 
 // Three nodes keep their shard. With six more it is spread, and stays so under another planner.
 func TestSaturatedShardSpreads(t *testing.T) {
+	suite.SkipIfQuick(t)
 	w := newSaturable(t, 3, 700)
 	w.run(10 * time.Minute)
 	w.mustHave(1, health.NoRoom)

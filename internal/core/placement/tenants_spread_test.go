@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func (w *world) addTenants(count int) {
@@ -22,6 +23,7 @@ func (w *world) addTenants(count int) {
 }
 
 func TestThousandTenantsSpreadInFewSteps(t *testing.T) {
+	suite.SkipIfQuick(t)
 	w := newWorld(t, 3, 1)
 	w.addTenants(999)
 	w.rest(0)

@@ -44,6 +44,7 @@ func (m *model) playRandom(rng *rand.Rand) {
 
 // Two shards are written in turns, and joined. All counts that are left are exact.
 func TestJoin(t *testing.T) {
+	suite.SkipIfQuick(t)
 	kept := 0
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

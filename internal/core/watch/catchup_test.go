@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // newBenchAt returns a hub with one watch of all keys, which has had all events up to a revision.
@@ -217,6 +218,7 @@ func TestWatchThatTurnsDenseIsSplitOff(t *testing.T) {
 
 // The clients of a lost node come back one by one, within 50 ms, each from another revision.
 func TestMassResumption(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const watches = 2000
 	for _, keys := range []int{1, historyKeys} {
 		l := newLongHistory(t)

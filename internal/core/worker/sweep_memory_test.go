@@ -8,11 +8,13 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSweepsShareTheirMemory: each shard alone would take a third of it, and they sweep
 // in any order.
 func TestSweepsShareTheirMemory(t *testing.T) {
+	suite.SkipIfQuick(t)
 	const shards, keyBytes = 5, 2000
 	layout := placement.Layout{Nodes: []kv.NodeID{1}, Shards: shards, Replicas: 1}
 	for i := 1; i < shards; i++ {

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // withCertificate returns the settings for an http URL and a certificate for a host.
@@ -33,6 +34,7 @@ func answersStrangers(t *testing.T, c *node.Config) bool {
 }
 
 func TestTheFirstStartDecidesOnCertificates(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for _, open := range []bool{false, true} {
 		c := withCertificate(t, "127.0.0.1")
@@ -48,6 +50,7 @@ func TestTheFirstStartDecidesOnCertificates(t *testing.T) {
 }
 
 func TestANewMemberDemandsCertificatesThatWork(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for host, open := range map[string]bool{"127.0.0.1": false, "wrong.test": true} {
 		first, second := withCertificate(t, host), withPort(t, newConfig(t, "m2"))

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func grant(lease, ttl int64) *request {
@@ -84,6 +85,7 @@ func electAmong(t *testing.T, configs []*node.Config) (outcome string) {
 // The last member has another database. Only its log has changes of each kind, and a compaction
 // beyond the others' revision.
 func TestMembersThatLagCheckTheNewest(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		members      uint64

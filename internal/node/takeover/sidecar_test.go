@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.uber.org/zap"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // validate checks what a sidecar does: the log, the database, and that no backup is newer.
@@ -32,6 +34,7 @@ func validate(t *testing.T, dir string) {
 }
 
 func TestSidecarsAcceptTheDirectory(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	c := newConfig(t, "m1")
 	d := directory{path: c.Dir}

@@ -217,6 +217,7 @@ func TestRefusalsLeaveEtcdUsable(t *testing.T) {
 }
 
 func TestDeletingMemberWipesOnlyWhatIsAddedAgain(t *testing.T) {
+	suite.SkipIfQuick(t)
 	t.Parallel()
 	first, second := withPort(t, newConfig(t, "m1")), newConfig(t, "m2")
 	writeEtcd(t, first.Dir, 1, add(1, first, false), put("k", "restored"))

@@ -307,6 +307,7 @@ func TestRevocationIsRetried(t *testing.T) {
 
 // If a lease has too many keys for one transaction, several delete them.
 func TestManyKeysOfLease(t *testing.T) {
+	suite.SkipIfQuick(t)
 	prove(t, twoShards, func(st *cluster) {
 		const count, size = 90, 50_000
 		st.grant(7, 60)
@@ -381,6 +382,7 @@ func TestRevocationsWaitForSilentShard(t *testing.T) {
 
 // A shard that is back does not wait for one that is still down.
 func TestRevocationsGoOnInShardThatIsBack(t *testing.T) {
+	suite.SkipIfQuick(t)
 	prove(t, twoShards, func(st *cluster) {
 		st.grant(7, 600)
 		st.grant(8, 9)

@@ -107,6 +107,7 @@ func TestElectionsTakeTurns(t *testing.T) {
 
 // Replicas that wait for their turn tell of no leader, and of the nodes that could elect one.
 func TestStatusWhileWaitingForTurn(t *testing.T) {
+	suite.SkipIfQuick(t)
 	prove(t, many(300), func(st *cluster) {
 		h := st.node(1)
 		st.asleep()

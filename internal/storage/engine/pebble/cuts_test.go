@@ -130,6 +130,7 @@ func TestCompactionsCutTablesOfManyVersions(t *testing.T) {
 }
 
 func TestIngestsCutTablesOfManyVersions(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for _, h := range histories {
 		t.Run(h.String(), func(t *testing.T) {
 			e := openForCuts(t)
@@ -141,6 +142,7 @@ func TestIngestsCutTablesOfManyVersions(t *testing.T) {
 }
 
 func TestLargeTableWithoutSamplesLosesValueBlocksForOneCompaction(t *testing.T) {
+	suite.SkipIfQuick(t)
 	h, e := histories[0], openForCuts(t)
 	memtable := e.events.sizing.memtableBytes
 	e.options.BlockPropertyCollectors, e.events.sizing.memtableBytes = nil, math.MaxInt32

@@ -12,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvfake"
 	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // fresh is a store that never reuses the ID of an ended lease, like clusters.
@@ -130,6 +131,7 @@ func (m noRenewStore) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lea
 
 // TestBadStores: each broken promise is found.
 func TestBadStores(t *testing.T) {
+	suite.SkipIfQuick(t)
 	for name, c := range map[string]struct {
 		store  func() kv.Store
 		length time.Duration
