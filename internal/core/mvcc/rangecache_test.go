@@ -128,3 +128,22 @@ func TestDeletedKeysAreEvicted(t *testing.T) {
 		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())
 	}
 }
+
+// A pool with room to spare is not filled with the past of a few keys.
+func TestReplacedVersionsFollowWhatIsCached(t *testing.T) {
+	value := make([]byte, 1000)
+	for _, keys := range []int{100, 40_000} {
+		r := listingAll(1 << 30)
+		for i := range keys + 20_000 {
+			r.Applied(kv.Revision(2+i), []Write{
+				{Key: fmt.Appendf(nil, "%06d", i%keys), Value: value, Version: int64(1 + i/keys)},
+			})
+		}
+		l := r.ranges
+		want := max(l.bytes/heldPart, replacedBytesFew)
+		if checkRangeCache(t, l); l.replacedBytes > want || l.replacedBytes < want*9/10 {
+			t.Errorf("%d keys: replaced versions take %d bytes, want nearly %d",
+				keys, l.replacedBytes, want)
+		}
+	}
+}

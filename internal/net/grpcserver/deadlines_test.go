@@ -2,6 +2,7 @@ package grpcserver_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"testing"
@@ -46,6 +47,42 @@ func TestEachCallEndsAtItsDeadline(t *testing.T) {
 		}
 		if time.Sleep(time.Second); len(ended) > 0 {
 			t.Error("the call without a deadline has ended")
+		}
+	})
+}
+
+// Each run of the timer passes all calls, so it must not run once for each of them.
+func TestCloseDeadlinesEndTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls = 100
+		ended := make(chan time.Time, calls)
+		e := &echo{unary: func(ctx context.Context, in *wrapperspb.BytesValue) (
+			*wrapperspb.BytesValue, error,
+		) {
+			<-ctx.Done()
+			deadline, _ := ctx.Deadline()
+			if late := time.Since(deadline); late < 0 || late > time.Millisecond {
+				t.Errorf("a call ends %v after its deadline", late)
+			}
+			ended <- time.Now()
+			return in, nil
+		}}
+		_, dial := servePipes(t, e, grpcserver.Options{})
+		r := rawFrames(t, dial())
+		defer r.conn.Close()
+		r.greet()
+		go io.Copy(io.Discard, r.conn)
+		for i := range uint32(calls) {
+			field := hpack.HeaderField{Name: "grpc-timeout", Value: fmt.Sprint(1_000_000+i, "u")}
+			r.headers(2*i+1, false, append(slices.Clone(callFields), field))
+			r.must(r.WriteData(2*i+1, true, hello))
+		}
+		moments := map[time.Time]bool{}
+		for range calls {
+			moments[<-ended] = true
+		}
+		if len(moments) > 2 {
+			t.Errorf("the timer ran %d times", len(moments))
 		}
 	})
 }
