@@ -313,7 +313,7 @@ func (c *engineCursor) ascend() error {
 func isLong(it engine.Iterator) bool { return it.ValueBytes() >= engine.ApartBytes }
 
 // fromPointCache returns the version at the iterator, if it is long and the point cache has enough
-// of it. The range cache then shares the value, and the engine's cache does not get a third copy.
+// of it. The range cache then takes the value, and the engine's cache does not get a copy.
 func (c *engineCursor) fromPointCache(key []byte, rev kv.Revision) (v version, known bool) {
 	if !c.layers.lazy || !isLong(c.iter) {
 		return v, false

@@ -47,11 +47,8 @@ func (d *Derived) Applied(rev kv.Revision, writes []Write) {
 		w := &writes[i]
 		d.points.pool.written.add(w)
 		v := inFlight(w, rev)
-		lasting := d.points.write(v)
+		d.points.write(v)
 		if in := d.ranges.find(w.Key); in != nil {
-			if lasting != nil {
-				v.key, v.Value, v.lasting = bytes.Clone(v.key), lasting, true
-			}
 			d.ranges.write(in, v)
 		}
 		switch {
@@ -195,6 +192,17 @@ func (d *Derived) lookup(
 		d.points.pool.use.Saved += readCost(cost.Seek, &v)
 	}
 	return v, found, known
+}
+
+// noteListed caches what a list has read from the engine: see filling.close. The point cache
+// keeps only those of its keys whose values are too long for the range cache.
+func (d *Derived) noteListed(f *filling, all bool) {
+	f.close(all)
+	for _, v := range f.found {
+		if !v.bare {
+			d.points.forget(v.key)
+		}
+	}
 }
 
 // noteMiss counts a lookup in the engine.

@@ -34,15 +34,30 @@ func (c *PointCache) clear() {
 
 func (c *PointCache) len() int { return c.young.len() + c.old.len() }
 
-// write updates a cached key. It returns the value of v that lasts, if the cache has one.
-func (c *PointCache) write(v version) (lasting []byte) {
+// write updates a cached key.
+func (c *PointCache) write(v version) {
+	isLong := len(v.Value) > cost.LongValueBytes
 	if e := c.find(v.key); e != nil {
-		return c.set(e, v, true, e.read, e.read && len(v.Value) <= cost.LongValueBytes)
-	}
-	if len(v.Value) > cost.LongValueBytes {
+		c.set(e, v, true, e.read, e.read && !isLong)
+	} else if isLong {
 		c.learn(v, true, false) // the engine can't read its revisions without the value
 	}
-	return nil
+}
+
+// forget drops a key that the range cache has taken over. A table frees its memory only as a whole,
+// so one that has lost most of its keys goes too. That at most doubles the misses that filled it.
+func (c *PointCache) forget(key []byte) {
+	if c.len() == 0 {
+		return
+	}
+	hash := hashOf(key)
+	if _, ok := c.young.take(hash, key); ok && c.young.isSparse() {
+		c.grow(-c.bytes)
+		c.young = pointTable{}
+	}
+	if _, ok := c.old.take(hash, key); ok && c.old.isSparse() {
+		c.old = pointTable{}
+	}
 }
 
 // find returns the cached entry of key and moves it to the young generation.
@@ -76,9 +91,8 @@ func (c *PointCache) learn(v version, found, read bool) {
 	c.set(e, v, found, read, read)
 }
 
-// set gives a young entry a version, and returns the value that it keeps. wasRead means that this
-// value, or an earlier one, was read.
-func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) []byte {
+// set gives a young entry a version. wasRead means that this value, or an earlier one, was read.
+func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) {
 	if n := len(v.Value); n > c.pool.valueBytesMax() || n > unreadValueBytesMax && !wasRead {
 		v.Value, v.bare = nil, true
 	}
@@ -88,7 +102,6 @@ func (c *PointCache) set(e *pointEntry, v version, found, wasRead, read bool) []
 	c.grow(len(v.Value) - len(e.Value))
 	e.Version, e.mod, e.bare, e.found, e.read = v.Version, v.mod, v.bare, found, read
 	c.pool.makeRoom(0)
-	return v.Value
 }
 
 // unreadValueBytesMax is the longest value that is cached although nobody has read it.

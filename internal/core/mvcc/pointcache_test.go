@@ -354,3 +354,38 @@ func TestValuesOfReadKeysStay(t *testing.T) {
 		t.Errorf("the cache has revision %v with its value: %v", v.mod, known)
 	}
 }
+
+func TestListedKeysLeaveThePointCache(t *testing.T) {
+	const keys = 100
+	e := created(t, keys, 2)
+	(&View{Current: 2}).write(t, e, Write{
+		Key: []byte("k0050"), Value: make([]byte, cost.LongValueBytes+1), Create: 2, Version: 2,
+	})
+	r, bounds := lookupCounter{e, new(int)}, roomy
+	bounds.RangeBytesMax = 1 << 20
+	v := View{Reader: r, Derived: caching(bounds, 3), Current: 3}
+	read := func(keys kv.Range) {
+		t.Helper()
+		if _, err := v.Range(kv.RangeRequest{Range: keys}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	getAll := func() {
+		for i := range keys {
+			read(kv.PointRange(fmt.Appendf(nil, "k%04d", i)))
+		}
+	}
+	getAll()
+	read(kv.PrefixRange([]byte("k005")))
+	if n := v.Derived.CachedKeys(); n != keys-9 {
+		t.Errorf("%d keys are left after a list of nine short values and a long one", n)
+	}
+	read(kv.Range{})
+	if points := &v.Derived.points; len(points.young.entries) > 0 || points.pool.youngBytes > 0 {
+		t.Errorf("%d entries are left after a list of all", len(points.young.entries))
+	}
+	*r.lookups = 0
+	if getAll(); *r.lookups > 1 {
+		t.Errorf("gets of listed keys took %d lookups", *r.lookups)
+	}
+}

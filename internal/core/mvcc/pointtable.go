@@ -40,6 +40,9 @@ func hashOf(key []byte) uint32 { return crc32.Checksum(key, castagnoli) }
 
 func (t *pointTable) len() int { return len(t.places) }
 
+// isSparse reports whether most entries were taken.
+func (t *pointTable) isSparse() bool { return 2*t.len() < len(t.entries) }
+
 // get returns nil, or an entry that is valid until the next add.
 func (t *pointTable) get(hash uint32, key []byte) *pointEntry {
 	if i, ok := t.places[hash]; ok {

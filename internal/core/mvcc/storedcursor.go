@@ -150,7 +150,7 @@ func (c *storedCursor) leaveEngine(all bool) {
 		c.failure = err
 	}
 	if c.filling != nil && c.failure == nil {
-		c.filling.close(all)
+		c.layers.derived.noteListed(c.filling, all)
 	}
 	c.stored, c.filling = nil, nil
 }

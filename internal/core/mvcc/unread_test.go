@@ -148,9 +148,9 @@ func TestLongValuesAreReadOnlyIfNeeded(t *testing.T) {
 	}
 }
 
-// A list takes the values that the point cache has, and the range cache shares them. It reads and
-// caches those that the point cache has left out.
-func TestListsShareValuesWithPointCache(t *testing.T) {
+// A list takes the values that the point cache has. It reads and caches those that the point cache
+// has left out.
+func TestListsTakeValuesFromPointCache(t *testing.T) {
 	const keys, unread = 10, 3
 	e, bounds := memory.New(), roomy
 	bounds.RangeBytesMax = 1 << 20
@@ -168,8 +168,7 @@ func TestListsShareValuesWithPointCache(t *testing.T) {
 			t.Errorf("%d values are read, want %d", got, want)
 		}
 	}
-	listed, _, _ := v.Derived.ranges.lookup([]byte("a"), newest)
-	if single, _ := v.Derived.peek(listed.key, listed.mod); &single.Value[0] != &listed.Value[0] {
-		t.Error("each cache has its own copy of a value")
+	if points.len() > 0 {
+		t.Error("both caches have the values")
 	}
 }
