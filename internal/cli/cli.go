@@ -17,14 +17,15 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/cli/ctl"
+	_ "github.com/miruvor/miruvor/internal/cli/noregistry" // for a quick start
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
@@ -94,7 +95,7 @@ func newRoot(prepare func(*node.Config), args ...string) *cobra.Command {
 		return unknownCommand(cmd, args[0])
 	}
 	root.AddGroup(&cobra.Group{ID: term.GroupServer, Title: "Servers:"})
-	if !ctl.AddCommands(root, cmp.Or(args...)) {
+	if !ctl.AddCommands(root, calledName(args)) {
 		root.AddCommand(newDemo(), newStart(prepare), newEtcd(prepare), newConfig(), newShell(),
 			newVersion(), newMan())
 		offline.AddCommands(root)
@@ -104,4 +105,17 @@ func newRoot(prepare func(*node.Config), args ...string) *cobra.Command {
 	settings.TolerateForms(root)
 	refuseUsage(root)
 	return root
+}
+
+// calledName returns the name of the command that args call, or else a flag or nothing. As for
+// etcdctl, people write the endpoints and other flags before the name.
+func calledName(args []string) string {
+	for i := 0; i < len(args); i++ {
+		if args[i] == "--endpoints" {
+			i++
+		} else if !strings.HasPrefix(args[i], "--") || !strings.Contains(args[i], "=") {
+			return args[i]
+		}
+	}
+	return ""
 }

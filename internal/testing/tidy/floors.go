@@ -31,6 +31,7 @@ var floors = map[string]int{
 	"internal/cli/pairfile":      1,  // CSV, JSON and key=value files
 	"internal/cli/valuetext":     1,  // values as people read them
 	"internal/cli/contexts":      1,  // saved endpoints and credentials
+	"internal/cli/noregistry":    0,  // drops the metrics that libraries register
 	"internal/expiring":          2,  // a put with a time to live
 	"internal/kv/kvjson":         1,  // what HTTP clients and servers say to each other
 	"internal/storage/engine":    1,  // storage seam; pebble, memory
