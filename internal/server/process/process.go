@@ -12,6 +12,7 @@ import (
 	"net/http/pprof"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 
 	"google.golang.org/grpc/grpclog"
@@ -23,6 +24,7 @@ import (
 func Init() {
 	keepFilesPrivate()
 	paceCollector()
+	runtime.MemProfileRate = 0 // until Profiles is called
 	// gRPC's own log messages are about single clients.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 }
@@ -62,6 +64,7 @@ func CheckCache(cacheBytes int64) error {
 // Profiles returns the handler of /debug/pprof/. It is here because importing net/http/pprof adds
 // routes to http.DefaultServeMux.
 func Profiles() http.Handler {
+	runtime.MemProfileRate = 512 << 10 // Go's default
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
