@@ -104,10 +104,10 @@ var patches = []Patch{
 	},
 	{
 		"internal/core/mvcc/pointcache.go",
-		"func (c *PointCache) write(v version) (lasting []byte) {\n",
-		`func (c *PointCache) write(v version) (lasting []byte) {
+		"func (c *PointCache) write(v version) {\n",
+		`func (c *PointCache) write(v version) {
 	if changes++; mutant.Is(mutant.StaleRecent) && changes%8 == 0 {
-		return nil
+		return
 	}
 `,
 	},
