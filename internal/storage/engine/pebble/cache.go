@@ -10,7 +10,7 @@ type cacheLimit struct {
 func (e *Engine) LimitCache(bytes int64) {
 	// One memtable is written, and one is flushed or kept for reuse.
 	m := &e.db.Metrics().MemTable
-	memtables := int64(max(m.Size+m.ZombieSize, 2*e.options.MemTableSize))
+	memtables := int64(max(m.Size+m.ZombieSize, 2*min(m.Size, e.options.MemTableSize)))
 	reserved := max(e.options.Cache.MaxSize()-memtables-bytes, 0)
 	if reserved == e.limit.bytes {
 		return

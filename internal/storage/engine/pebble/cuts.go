@@ -15,7 +15,7 @@ import (
 // need not load. It keeps these in memory until the table is complete, each in a buffer of four
 // times its uncompressed size. It ends a table by its compressed size, so versions that differ
 // little take thirty times that. Therefore a compaction also ends its tables at cuts: keys that
-// are chosen from the samples of its input.
+// are chosen from the samples of its input. In a small store it writes no value blocks.
 type cuts struct {
 	sizing      *sizing
 	readSamples func(pebble.TableInfo) ([]sample, error)
@@ -64,7 +64,7 @@ func (c *cuts) next(start []byte) (cut []byte, valueBlocks bool) {
 	c.mu.Lock()
 	plans := slices.Collect(maps.Values(c.plans))
 	c.mu.Unlock()
-	valueBlocks = true
+	valueBlocks = c.sizing.isLarge()
 	for _, get := range plans {
 		plan := get()
 		valueBlocks = valueBlocks && !plan.unknown

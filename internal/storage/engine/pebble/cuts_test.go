@@ -89,7 +89,21 @@ func compactAll(t *testing.T, e *Engine) {
 func openForCuts(t *testing.T) *Engine {
 	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 1 << 20})
 	t.Cleanup(func() { noError(t, e.Close()) })
+	e.events.sizing.noteInput(1 << 40) // as in a large store
 	return e
+}
+
+func TestOnlyALargeStoreWritesValueBlocks(t *testing.T) {
+	for storeBytes, want := range map[uint64]bool{0: false, 1 << 40: true} {
+		e, h := openForCuts(t), history{keys: 64, versions: 16}
+		e.events.sizing.inputBytes.Store(storeBytes)
+		h.put(t, e)
+		h.rewrite(t, e)
+		if sizes := wantBound(t, e, historyValueBytes); (slices.Max(sizes) > 0) != want {
+			t.Errorf("a store of %d bytes has value blocks of %d bytes", storeBytes, sizes)
+		}
+		h.verify(t, e)
+	}
 }
 
 // wantBound checks that no table has much more than the bound in value blocks, if all values have
@@ -101,7 +115,7 @@ func wantBound(t *testing.T, e *Engine, valueBytes int) (sizes []uint64) {
 	for _, table := range slices.Concat(levels...) {
 		sizes = append(sizes, table.Properties.NumValuesInValueBlocks*uint64(valueBytes))
 	}
-	if bound := e.events.sizing.tableValueBytesMax(); slices.Max(sizes) > bound+bound/4 {
+	if bound := e.events.sizing.tableValueBytes(); slices.Max(sizes) > bound+bound/4 {
 		t.Errorf("tables have value blocks of %d bytes, want up to about %d", sizes, bound)
 	}
 	return sizes
@@ -111,7 +125,7 @@ func wantBound(t *testing.T, e *Engine, valueBytes int) (sizes []uint64) {
 func wantCut(t *testing.T, e *Engine) {
 	t.Helper()
 	sizes := wantBound(t, e, historyValueBytes)
-	if slices.Max(sizes) < e.events.sizing.tableValueBytesMax()/2 || len(sizes) > 16 {
+	if slices.Max(sizes) < e.events.sizing.tableValueBytes()/2 || len(sizes) > 16 {
 		t.Errorf("tables have value blocks of only %d bytes", sizes)
 	}
 }
@@ -202,7 +216,7 @@ func TestKeysThatDifferOnlyAfterTheirSamplesKeepTheBound(t *testing.T) {
 
 func TestOnlyOneJobPassesForASmallFlush(t *testing.T) {
 	var b borders
-	policy := spanPolicy(&b, newCuts(&sizing{memtableBytes: 1 << 20}))
+	policy := spanPolicy(&b, openForCuts(t).events.cuts)
 	for _, c := range []struct {
 		start                byte
 		flushBegins, isFlush bool

@@ -34,9 +34,9 @@ const (
 	// These count sublevels of L0, each of which every read searches. Pebble
 	// picks a compaction from l0Due on, and stalls writes at l0Stop. The others are for
 	// Engine.Lag.
-	l0Due      = 2
-	l0Strained = 7
-	l0Behind   = 12
+	l0Due      = 4
+	l0Strained = 9
+	l0Behind   = 14
 	l0Stop     = 24
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes

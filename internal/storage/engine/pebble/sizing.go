@@ -3,16 +3,16 @@ package pebble
 import "sync/atomic"
 
 const (
-	// A memtable is flushed at a quarter of the store's size, so a compaction rewrites about twice
-	// what is new, as in a large store. It holds at least a third of what it could.
-	memtablesAStore   = 4
-	flushEarliestPart = 3
+	// A memtable is flushed at a quarter of the store's size, so a compaction of L0 rewrites about
+	// as much as is new, but not before flushBytesMin.
+	memtablesAStore = 4
+	flushBytesMin   = 3 << 19
 	// recordOverheadBytes is about what a memtable needs for each record, beside key and value.
 	recordOverheadBytes = 48
 
 	// memtablesATable bounds the uncompressed values of a table, in memtables.
 	memtablesATable = 2
-	// A small store has a lower bound, which divides it into about tablesAStore tables.
+	// A store is large from tablesAStore such tables on.
 	tablesAStore = 64
 )
 
@@ -32,18 +32,18 @@ func (s *sizing) noteInput(valueBytes uint64) {
 }
 
 // isFlushDue reports whether so many records, of so many bytes, are to be flushed before their
-// memtable is full. The rest of the memtable is then never touched, and takes no memory.
+// memtable is full. Pebble begins with small memtables, and stops doubling them at one
+// that is flushed less than half full.
 func (s *sizing) isFlushDue(records, bytes int64) bool {
-	due := max(s.storeBytes()/memtablesAStore, s.memtableBytes/flushEarliestPart)
+	due := max(s.storeBytes()/memtablesAStore, flushBytesMin)
 	return due < s.memtableBytes && uint64(bytes+records*recordOverheadBytes) >= due
 }
 
-// tableValueBytes returns about how many bytes of values a compaction may put into one table.
+// tableValueBytes returns about how many bytes of values a table may have.
 func (s *sizing) tableValueBytes() uint64 {
-	return min(max(s.storeBytes()/tablesAStore, tableBytesMin), s.tableValueBytesMax())
-}
-
-// tableValueBytesMax is tableValueBytes for a large store.
-func (s *sizing) tableValueBytesMax() uint64 {
 	return max(memtablesATable*s.memtableBytes, tableBytesMin)
 }
+
+// isLarge reports whether value blocks are worth their buffers. In a smaller store, the newest
+// versions of keys that have many fit into the caches.
+func (s *sizing) isLarge() bool { return s.storeBytes()/tablesAStore >= s.tableValueBytes() }

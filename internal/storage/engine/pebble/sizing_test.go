@@ -13,19 +13,19 @@ func TestMemoryFollowsTheSizeOfTheStore(t *testing.T) {
 		files, input uint64
 		// flush is 0 if only a full memtable is flushed.
 		flush int64
-		table uint64
+		large bool
 	}{
-		"empty":           {0, 0, 4 * mib, 2 * mib},
-		"small":           {32 * mib, 10 * mib, 8 * mib, 2 * mib},
-		"compresses well": {mib, 256 * mib, 0, 4 * mib},
-		"large":           {10_000 * mib, 0, 0, 24 * mib},
+		"empty":           {0, 0, flushBytesMin, false},
+		"small":           {32 * mib, 10 * mib, 8 * mib, false},
+		"compresses well": {mib, 256 * mib, 0, false},
+		"large":           {1536 * mib, 0, 0, true},
 	} {
 		s := &sizing{memtableBytes: 12 * mib}
 		s.fileBytes.Store(c.files)
 		s.noteInput(c.input)
 		s.noteInput(0)
-		if got := s.tableValueBytes(); got != c.table {
-			t.Errorf("%s: tables of %d bytes, want %d", name, got, c.table)
+		if s.isLarge() != c.large {
+			t.Errorf("%s: large is %v", name, s.isLarge())
 		}
 		if c.flush == 0 && s.isFlushDue(0, 12*mib) ||
 			c.flush > 0 && (s.isFlushDue(0, c.flush-1) || !s.isFlushDue(0, c.flush)) {
@@ -37,19 +37,19 @@ func TestMemoryFollowsTheSizeOfTheStore(t *testing.T) {
 // Pebble by itself flushes at half a memtable at first, and then at a full one.
 func TestSmallStoreFlushesEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const memtable = 3 << 20
+		const memtable = 16 << 20
 		e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: memtable})
 		defer func() { noError(t, e.Close()) }()
-		for range 400 {
+		for range 1000 {
 			b := e.NewBatch()
 			noError(t, b.Set([]byte("a"), make([]byte, 10_000)))
 			noError(t, b.Commit())
-			if synctest.Wait(); e.durable.bytes() > memtable/flushEarliestPart {
+			if synctest.Wait(); e.durable.bytes() > flushBytesMin {
 				t.Fatalf("%d bytes are not flushed", e.durable.bytes())
 			}
 		}
-		if flushes := e.db.Metrics().Flush.Count; flushes != 3 {
-			t.Errorf("%d flushes, want 3", flushes)
+		if m := e.db.Metrics(); m.Flush.Count != 6 || m.MemTable.Size > memtable/4 {
+			t.Errorf("%d flushes, want 6, and a memtable of %d bytes", m.Flush.Count, m.MemTable.Size)
 		}
 	})
 }

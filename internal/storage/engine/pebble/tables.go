@@ -83,7 +83,7 @@ func (t *tables) add(key, value []byte) error {
 
 func (t *tables) isFull() bool {
 	return t.writer != nil && (t.writer.Raw().EstimatedSize() > t.engine.tableBytes ||
-		t.olderBytes > t.engine.events.sizing.tableValueBytesMax())
+		t.olderBytes > t.engine.events.sizing.tableValueBytes())
 }
 
 // open makes sure that there is a table to write to.
