@@ -49,8 +49,8 @@ type Scrubber struct {
 	// Interval is the time between two rounds.
 	Interval time.Duration
 	// Rate, unless nil, makes rounds partial, but for those on demand. They read the files that
-	// have changed, and of the others so many bytes a second, in turn. The first round reads all
-	// files from before Run.
+	// another process has changed, and of the others so many bytes a second, in turn. The first
+	// round reads all files from before Run.
 	Rate func() int64
 	// Pause returns how long to wait after a read.
 	Pause func(bytes int, took time.Duration, urgent bool) time.Duration
@@ -74,6 +74,13 @@ type Scrubber struct {
 type knownFile struct {
 	stamp  stamp
 	readAt time.Time
+	// written is its engine.File.Bytes.
+	written int64
+}
+
+// isTamperedSince reports whether a file has changed otherwise than its owner's writes explain.
+func (f knownFile) isTamperedSince(old knownFile) bool {
+	return (f.stamp != old.stamp) != (f.written != old.written) || f.stamp.bytes < f.written
 }
 
 // stamp is zero for a file that is missing.
@@ -169,9 +176,10 @@ func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
 	}
 	return slices.DeleteFunc(files, func(file engine.File) bool {
 		old, isKnown := before[file.Path]
-		next := knownFile{s.stampOf(file.Path), now}
+		next := knownFile{s.stampOf(file.Path), now, file.Bytes}
 		switch {
-		case all, next.stamp == stamp{}, isKnown && next.stamp != old.stamp, s.isDamaged(file.Path):
+		case all, next.stamp == stamp{}, s.isDamaged(file.Path):
+		case isKnown && next.isTamperedSince(old):
 		case before == nil && next.stamp.nanos <= s.began.UnixNano():
 		case s.credit > 0:
 			s.credit -= file.Bytes

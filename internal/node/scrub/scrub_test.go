@@ -139,3 +139,35 @@ func TestDemandReadsAllAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// A log's segment changes with each write, and must not be read whole in each round for that.
+func TestGrowingFileIsReadInTurn(t *testing.T) {
+	const size = 2 * firstCreditBytes
+	for name, c := range map[string]struct {
+		bytesAfter int
+		isRead     bool
+	}{"written": {size, false}, "replaced": {0, true}, "cut": {1, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			var written atomic.Int64
+			s := &store{t: t, Scrubber: &Scrubber{
+				FS: vfs.NewMem(), Interval: interval, Rate: func() int64 { return 1 },
+				Pause: func(int, time.Duration, bool) time.Duration { return 0 },
+			}}
+			s.Files = func() ([]engine.File, error) {
+				check := func() error { return nil }
+				return []engine.File{{Path: "log", Bytes: written.Load(), Check: check}}, nil
+			}
+			written.Store(size - 1)
+			time.AfterFunc(time.Second, func() { s.write("log", make([]byte, size)) })
+			go s.Run(t.Context())
+			<-time.After(interval)
+			if written.Add(1); c.bytesAfter > 0 {
+				s.write("log", make([]byte, c.bytesAfter))
+			}
+			before := s.Bytes()
+			if <-time.After(interval); (s.Bytes() > before) != c.isRead {
+				t.Errorf("%s: it has read %d bytes", name, s.Bytes()-before)
+			}
+		})
+	}
+}
