@@ -37,6 +37,7 @@ const memoryPerQuota = 4
 // the open files. They must have the same CacheBytes. It fails if their caches don't fit.
 func Tune(log *slog.Logger, nodes ...*node.Config) error {
 	signal.Ignore(syscall.SIGPIPE) // a server outlives the reader of its log
+	relaxTimers()
 	memory, err := shareMemory(len(nodes), nodes[0].CacheBytes)
 	if err != nil {
 		return err

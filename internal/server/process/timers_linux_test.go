@@ -10,6 +10,7 @@ import (
 
 func TestAllThreadsHaveTimerSlack(t *testing.T) {
 	const threads = 20
+	relaxTimers()
 	var locked, ended sync.WaitGroup
 	locked.Add(threads)
 	for range threads {
