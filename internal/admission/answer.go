@@ -2,7 +2,6 @@ package admission
 
 import (
 	"context"
-	"errors"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -24,7 +23,7 @@ func (l *Ledger) Range(
 	if need := expected(ctx, kind); kind != Get || need <= shortMemory {
 		h, err = l.reserve(ctx, need)
 	} else if h = l.Open(ctx, Answers); !h.Try(need) {
-		read = l.asGuess(ctx, read)
+		read = asGuess(ctx, l, read)
 	}
 	if err != nil {
 		return resp, nil, err
@@ -34,16 +33,14 @@ func (l *Ledger) Range(
 
 // asGuess is for a get that may be long, and finds no memory. It must not wait for any, since it
 // may be short. So it is read to learn its length, but only a few of a caller at a time.
-func (l *Ledger) asGuess(
-	ctx context.Context, read func() (kv.RangeResponse, error),
-) func() (kv.RangeResponse, error) {
+func asGuess[T any](ctx context.Context, l *Ledger, read func() (T, error)) func() (T, error) {
 	isFirst := true
-	return func() (kv.RangeResponse, error) {
+	return func() (none T, _ error) {
 		if isFirst {
 			isFirst = false
 			guess, err := l.awaitInTime(ctx, Guesses, 1)
 			if err != nil {
-				return kv.RangeResponse{}, err
+				return none, err
 			}
 			defer guess.Release()
 		}
@@ -51,35 +48,74 @@ func (l *Ledger) asGuess(
 	}
 }
 
-// Txn is Range for a transaction, and sets its Shape. One that may write runs only once. If its
-// answer is much longer than expected, and the node has twice its bound already, the error is
-// kv.ErrUncertain.
+// Txn is Range for a transaction, and sets its Shape. It may write, so its answer must not be
+// dropped. Instead its BytesMax is what it has memory for, and the store asks for more.
 func (l *Ledger) Txn(
 	ctx context.Context, limits kv.Limits, req *kv.TxnRequest, run func() (kv.TxnResponse, error),
-) (resp kv.TxnResponse, h *Hold, err error) {
-	if limits.Measure(req); req.Shape == nil {
-		resp, err = run() // which refuses it
+) (kv.TxnResponse, *Hold, error) {
+	if limits.Measure(req); req.Shape == nil || !req.Shape.Reads {
+		resp, err := run() // which refuses one without a shape
 		return resp, nil, err
 	}
-	reads, writes := req.Shape.Reads, req.Shape.Writes
-	if reads {
-		if h, err = l.reserve(ctx, expected(ctx, Write)); err != nil {
-			return resp, nil, err
-		}
-	}
-	if !writes {
-		return answer(ctx, l, h, Write, run, txnMemory)
-	}
-	if resp, err = run(); err != nil || !reads {
-		h.Release()
+	// It likely returns what the last one did, or a value like the one that it puts.
+	own := int64(2*req.Shape.Bytes + pairMemory*req.Shape.Ops)
+	room := &txnRoom{likely: max(expected(ctx, Write), own) / 4 * 5}
+	req.BytesMax = room.begin(ctx, l)
+	req.Shape.Grow = func() (int, error) { return room.grow(ctx, l) }
+	resp, err := run()
+	if err != nil {
+		room.held.Release()
 		return resp, nil, err
 	}
 	need := txnMemory(resp)
-	if h, fits := l.adjust(ctx, h, Write, need); fits || h.overdraw(need) {
-		return resp, h, nil
+	h, fits := l.adjust(ctx, room.held, Write, need)
+	if !fits { // the keys are very short, or the store has disregarded BytesMax
+		h.Set(need)
 	}
-	h.Release()
-	return kv.TxnResponse{}, nil, errors.Join(kv.ErrUncertain, l.Open(ctx, Answers).refuse())
+	return resp, h, nil
+}
+
+// txnRoom is the memory for the answer to a transaction. held is nil while that is short.
+type txnRoom struct {
+	held          *Hold
+	bytes, likely int64
+}
+
+const (
+	roomGrowth = 16
+	// From roomBytesMax on only the store's own bound applies, which needs about twice as much.
+	roomBytesMax = 8 << 20
+)
+
+// begin takes the likely amount if that is free. It does not wait, since the answer may be short.
+func (r *txnRoom) begin(ctx context.Context, l *Ledger) (bytesMax int) {
+	if r.bytes = shortMemory; r.likely > shortMemory {
+		if r.held = l.Open(ctx, Answers); r.held.Try(roundRoom(r.likely)) {
+			r.bytes = roundRoom(r.likely)
+		}
+	}
+	return r.bytesMax()
+}
+
+func (r *txnRoom) grow(ctx context.Context, l *Ledger) (bytesMax int, err error) {
+	r.held.Release()
+	r.bytes = roundRoom(max(roomGrowth*r.bytes, r.likely))
+	r.held, err = l.reserve(ctx, r.bytes)
+	return r.bytesMax(), err
+}
+
+func roundRoom(bytes int64) int64 {
+	if bytes >= roomBytesMax {
+		return 2 * roomBytesMax
+	}
+	return bytes
+}
+
+func (r *txnRoom) bytesMax() int {
+	if r.bytes >= roomBytesMax {
+		return 0
+	}
+	return int(r.bytes / 2)
 }
 
 // answer reads with the memory of h. If the answer needs more and that is not free, it drops the
@@ -106,6 +142,13 @@ func answer[T any](
 			return none, nil, err
 		}
 	}
+}
+
+// AwaitAnswer waits for the memory of an answer of a known bound, and holds it until ctx ends.
+func (l *Ledger) AwaitAnswer(ctx context.Context, memory int64) error {
+	held, err := l.reserve(ctx, memory)
+	held.ReleaseAfter(ctx)
+	return err
 }
 
 // reserve waits for the memory of an answer. It returns no hold for a short one.
@@ -157,17 +200,6 @@ func (l *Ledger) adjust(ctx context.Context, h *Hold, kind Kind, need int64) (_ 
 	}
 	h.Set(need)
 	return h, true
-}
-
-// overdraw sets the amount, unless the node has twice its bound, and the account its part.
-func (h *Hold) overdraw(amount int64) bool {
-	h.account.ledger.mu.Lock()
-	defer h.account.ledger.mu.Unlock()
-	fits := h.book.total < 2*h.book.size || h.book.fits(h.account, amount, h.book.factor)
-	if fits {
-		h.book.add(h, amount-h.amount)
-	}
-	return fits
 }
 
 // memoryOf counts keys and values twice, since they are also encoded.

@@ -82,3 +82,14 @@ func (c *Call) End(bytes int) {
 func (l *Ledger) AwaitMessage(ctx context.Context, bytes int64) (*Hold, error) {
 	return l.awaitInTime(ctx, Messages, bytes)
 }
+
+// overdraw sets the amount, unless the node has twice its bound, and the account its part.
+func (h *Hold) overdraw(amount int64) bool {
+	h.account.ledger.mu.Lock()
+	defer h.account.ledger.mu.Unlock()
+	fits := h.book.total < 2*h.book.size || h.book.fits(h.account, amount, h.book.factor)
+	if fits {
+		h.book.add(h, amount-h.amount)
+	}
+	return fits
+}

@@ -27,8 +27,10 @@ const (
 	// fewPages is how many pages History reads by key before it turns to the shards' history.
 	// That has the newest first, but also the writes to all other keys.
 	fewPages = 8
-	// valueBytesMax ends a page of one key's history.
+	// valueBytesMax ends a page of one key's history. It counts the values as JSON.
 	valueBytesMax = 4 << 20
+	// KeyHistoryMemory is about what such a page takes until it is sent.
+	KeyHistoryMemory = 4 * valueBytesMax
 )
 
 // These end a scan early.
@@ -180,10 +182,22 @@ func (h *historyJob) report(ctx context.Context) (*kvjson.History, error) {
 			}
 			for _, pair := range resp.KVs {
 				out.Value, out.ValueBase64 = kvjson.Split(pair.Value)
-				out.Version, out.Lease, size = pair.Version, pair.Lease, size+len(pair.Value)
+				out.Version, out.Lease, size = pair.Version, pair.Lease, size+escapedBytes(pair.Value)
 			}
 		}
 		r.Changes = append(r.Changes, out)
 	}
 	return r, nil
+}
+
+// escapedBytes returns at least about the length of a value in JSON, where a control character
+// takes six bytes.
+func escapedBytes(value []byte) int {
+	size := len(value)
+	for _, b := range value {
+		if b < ' ' {
+			size += len(`\u0000`) - 1
+		}
+	}
+	return size
 }

@@ -87,10 +87,12 @@ func (l Limits) CheckWatch(req *WatchRequest) error {
 type Shape struct {
 	// Bytes is its Size. Ops counts its compares and operations.
 	Bytes, Ops int
-	// Writes is set if it may put or delete, and Reads if its answer may have keys.
+	// Writes is set if it may put or delete, and Reads if it may return keys or keep values.
 	Writes, Reads bool
 	// PutKeyBytes and PutValueBytes are the longest key and the longest value that it may put.
 	PutKeyBytes, PutValueBytes int
+	// Grow, unless nil, waits for the memory of a longer answer, and returns the next BytesMax.
+	Grow func() (int, error)
 	// pointEndBytes is the part of Bytes that ends ranges of one key, which clients don't send.
 	pointEndBytes int
 }
@@ -138,7 +140,7 @@ func (s *Shape) addRange(r Range) {
 
 func (s *Shape) addPut(put *PutRequest) {
 	s.Bytes, s.Writes = s.Bytes+len(put.Key)+len(put.Value), true
-	s.Reads = s.Reads || put.PrevKV
+	s.Reads = s.Reads || put.PrevKV || put.IgnoreValue
 	s.PutKeyBytes = max(s.PutKeyBytes, len(put.Key))
 	s.PutValueBytes = max(s.PutValueBytes, len(put.Value))
 }

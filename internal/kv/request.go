@@ -174,6 +174,10 @@ type TxnRequest struct {
 	Compares []Compare
 	Success  []Op
 	Failure  []Op
+	// BytesMax, unless 0, lowers the store's bound for the keys and values that the transaction
+	// returns, deletes or keeps by IgnoreValue. Beyond it, it has no effect and gets ErrTooLarge.
+	// A store may disregard it, and all do in a nested transaction.
+	BytesMax int
 	// Shape is set by Limits.Measure, so that the layers between an API and the node need not walk
 	// the request again. They change no operation, and the node clears it.
 	Shape *Shape

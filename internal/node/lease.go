@@ -77,14 +77,21 @@ func (s *store) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, er
 
 // LeaseKeepAlive implements kv.Store.
 func (s *store) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	return s.leaseEarly(ctx, wire.LeaseKeepAlive, id, false)
+	return s.leaseEarly(ctx, wire.LeaseKeepAlive, id, 0)
 }
 
 // LeaseTimeToLive implements kv.Store.
 func (s *store) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
-) (kv.Lease, error) {
-	return s.leaseEarly(ctx, wire.LeaseTimeToLive, id, keys)
+) (lease kv.Lease, err error) {
+	if !keys {
+		return s.leaseEarly(ctx, wire.LeaseTimeToLive, id, 0)
+	}
+	err = s.ledger.ListKeys(ctx, func(bytesMax int) (err error) {
+		lease, err = s.leaseEarly(ctx, wire.LeaseTimeToLive, id, bytesMax)
+		return err
+	})
+	return lease, err
 }
 
 // LocalLeaseKeys implements auth.LocalLeases. It needs a replica of the only shard, which has
@@ -118,13 +125,14 @@ func (s *store) Leases(ctx context.Context) (kv.LeaseList, error) {
 }
 
 // leaseEarly does not wait for the current revision. As in etcd, it reports one that was known
-// before: by a later one, the lease's keys may be deleted.
+// before: by a later one, the lease's keys may be deleted. It lists them unless keyBytesMax is 0.
 func (s *store) leaseEarly(
-	ctx context.Context, op wire.LeaseOp, id kv.LeaseID, keys bool,
+	ctx context.Context, op wire.LeaseOp, id kv.LeaseID, keyBytesMax int,
 ) (kv.Lease, error) {
 	known := s.answered.Get()
 	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
-		Lease: &wire.Lease{Op: op, ID: id, Early: true}, LeaseKeys: keys,
+		Lease:     &wire.Lease{Op: op, ID: id, Early: true, BytesMax: keyBytesMax},
+		LeaseKeys: keyBytesMax > 0,
 	})
 	if err != nil {
 		return kv.Lease{}, err

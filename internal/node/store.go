@@ -115,8 +115,14 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		call.DirectBytes = wire.LongValueBytes
 	}
 	r, err := s.doShaped(ctx, shard, call, &shape)
+	for errors.Is(err, kv.ErrTooLarge) && call.Txn.BytesMax > 0 && shape.Grow != nil {
+		call.Txn = new(req)
+		if call.Txn.BytesMax, err = shape.Grow(); err == nil {
+			r, err = s.doShaped(ctx, shard, call, &shape)
+		}
+	}
 	if errors.Is(err, kv.ErrTooLarge) && s.canClear(&req) {
-		r, err = s.doShaped(ctx, shard, worker.Request{Txn: &req, Clears: true}, &shape)
+		r, err = s.doShaped(ctx, shard, worker.Request{Txn: call.Txn, Clears: true}, &shape)
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err

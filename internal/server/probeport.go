@@ -83,4 +83,7 @@ func (p *probePort) close() error { return errors.Join(p.mux.Close(), p.server.C
 // markAnswering passes the state in the http.Server to a Mux's connection.
 func markAnswering(conn net.Conn, state http.ConnState) {
 	portmux.SetAnswering(conn, state == http.StateActive)
+	if state == http.StateHijacked { // what follows is no header
+		portmux.OnLongHeader(conn, nil)
+	}
 }

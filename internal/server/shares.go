@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/portmux"
@@ -31,6 +32,21 @@ func countConns(
 			counted.Close()
 		}
 		return connContext(ctx, conn)
+	}
+}
+
+// countHeaders adds to an http.Server's ConnContext that a long header waits for its memory.
+func countHeaders(
+	ledger *admission.Ledger, next func(context.Context, net.Conn) context.Context,
+) func(context.Context, net.Conn) context.Context {
+	const copies = 2 // a line grows by doubling
+	return func(ctx context.Context, conn net.Conn) context.Context {
+		ctx = next(ctx, conn)
+		portmux.OnLongHeader(conn, func() (func(), error) {
+			held, err := ledger.AwaitMessage(ctx, copies*httpapi.HeaderBytesMax)
+			return held.Release, err
+		})
+		return ctx
 	}
 }
 

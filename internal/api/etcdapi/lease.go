@@ -48,7 +48,7 @@ func (s *leaseServer) LeaseRevoke(
 func (s *leaseServer) LeaseTimeToLive(
 	ctx context.Context, r *pb.LeaseTimeToLiveRequest,
 ) (*pb.LeaseTimeToLiveResponse, error) {
-	lease, err := s.api.store.LeaseTimeToLive(ctx, kv.LeaseID(r.ID), r.Keys)
+	lease, err := s.api.limiters.ledger.Lease(ctx, s.api.store, kv.LeaseID(r.ID), r.Keys)
 	if errors.Is(err, kv.ErrLeaseNotFound) {
 		lease = kv.Lease{TTL: -1}
 		lease.Revision, err = s.api.knownRevision(ctx)
@@ -66,7 +66,7 @@ func (s *leaseServer) LeaseTimeToLive(
 func (s *leaseServer) LeaseLeases(
 	ctx context.Context, _ *pb.LeaseLeasesRequest,
 ) (*pb.LeaseLeasesResponse, error) {
-	list, err := s.api.store.Leases(ctx)
+	list, err := s.api.limiters.ledger.Leases(ctx, s.api.store)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}

@@ -53,6 +53,11 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) error {
 		return q.err
 	}
 	return a.runJob(w, r, func(ctx context.Context, p *inspect.Progress) (jobReport, error) {
+		if req.Keys.IsPoint() {
+			if err := a.ledger.AwaitAnswer(r.Context(), inspect.KeyHistoryMemory); err != nil {
+				return nil, err
+			}
+		}
 		return a.inspector.History(ctx, req, p)
 	})
 }

@@ -45,7 +45,7 @@ func (a *api) listLeases(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
 	}
-	list, err := a.store.Leases(r.Context())
+	list, err := a.ledger.Leases(r.Context(), a.store)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 	if q.err != nil {
 		return q.err
 	}
-	lease, err := a.store.LeaseTimeToLive(r.Context(), id, withKeys)
+	lease, err := a.ledger.Lease(r.Context(), a.store, id, withKeys)
 	if err != nil {
 		return err
 	}

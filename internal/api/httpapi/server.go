@@ -14,9 +14,11 @@ const (
 	// idleTimeout is longer than the timeouts of all common load balancers, an hour for
 	// Envoy: if they close connections first, no request is sent into a closed one.
 	idleTimeout = time.Hour + time.Minute
-	// headerBytesMax leaves room for a path or a query with keys of kv.ShortKeyBytes, which
+	// HeaderBytesMax leaves room for a path or a query with keys of kv.ShortKeyBytes, which
 	// percent-encoding triples, and of which a range has two.
-	headerBytesMax = 512 << 10
+	HeaderBytesMax = 512 << 10
+	// probeHeaderBytesMax is for a server without the API, where nothing counts long headers.
+	probeHeaderBytesMax = 32 << 10
 )
 
 // NewServer returns a server for the handler that New made, over HTTP/1.1, with limits for the
@@ -31,10 +33,11 @@ func NewServer(handler http.Handler, logger *slog.Logger) *http.Server {
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    headerBytesMax,
+		MaxHeaderBytes:    probeHeaderBytesMax,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	if a, ok := handler.(*api); ok {
+		server.MaxHeaderBytes = HeaderBytesMax
 		server.RegisterOnShutdown(a.drain)
 	}
 	return server

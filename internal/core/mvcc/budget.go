@@ -9,7 +9,7 @@ import (
 // pairBytes estimates a key's overhead in a response or an effect, beside its bytes.
 const pairBytes = 32
 
-// budget limits the bytes that a request may return and delete: even a small request
+// budget limits the bytes that a request may return, delete and keep: even a small request
 // can name a huge range. most 0 is no limit.
 type budget struct {
 	most, spent int
@@ -18,13 +18,21 @@ type budget struct {
 	paged bool
 }
 
+// LowerBound returns the lower of two limits, where 0 is none.
+func LowerBound(a, b int) int {
+	if a <= 0 || b > 0 && b < a {
+		return max(b, 0)
+	}
+	return a
+}
+
 // longPairBytes is the size above which a pair counts for less than its bytes.
 const longPairBytes = 4 << 20
 
 // costOf returns what a key takes whose own bytes and value have a size. A long pair takes less
 // than half of the budget, so that any node can return any two that are stored.
 func (b *budget) costOf(size int) int {
-	if size > longPairBytes && b.most > 0 {
+	if size > longPairBytes && b.most > longPairBytes {
 		size = min(size, b.most/9*4)
 	}
 	return size + pairBytes
@@ -47,8 +55,8 @@ func (b *budget) spend(size int) error { return b.take(b.costOf(size)) }
 // take is spend for bytes that include the overhead of their keys.
 func (b *budget) take(bytes int) error {
 	if b.spent += bytes; b.most > 0 && b.spent > b.most {
-		return fmt.Errorf("%w: what it returns or deletes takes over %d bytes; read with a limit, "+
-			"and delete a range by a request of its own that does not return what it deletes",
+		return fmt.Errorf("%w: what it returns, deletes or keeps takes over %d bytes; read with a "+
+			"limit, and delete a range by a request of its own that does not return what it deletes",
 			kv.ErrTooLarge, b.most)
 	}
 	return nil

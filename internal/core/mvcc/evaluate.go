@@ -45,7 +45,7 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	if resumed {
 		e, v.Progress.txn = v.Progress.txn, nil
 	} else {
-		e = newEvaluator(req, own, v.BytesMax)
+		e = newEvaluator(req, own, LowerBound(v.BytesMax, req.BytesMax))
 	}
 	err := e.advance(v)
 	if errors.Is(err, ErrUnfinished) {
@@ -285,6 +285,9 @@ func (e *evaluator) put(req *kv.PutRequest, result *kv.Result) error {
 		w.Create, w.Version, w.PrevLease = prev.Create, prev.Count+1, prev.Lease
 	}
 	if req.IgnoreValue {
+		if err := e.budget.spend(len(prev.Value)); err != nil {
+			return err
+		}
 		w.Value = prev.Value
 	}
 	if req.IgnoreLease {

@@ -88,7 +88,7 @@ func (v View) MultiRead(req *wire.MultiRead) (wire.MultiReadResponse, error) {
 		if v.Progress.exhausted() {
 			return wire.MultiReadResponse{}, ErrUnfinished
 		}
-		b := budget{most: v.BytesMax, spent: m.spent}
+		b := budget{most: LowerBound(v.BytesMax, req.BytesMax), spent: m.spent}
 		resp, err := v.rangeWithin(b, &req.Reads[i], req.CompareOf(i))
 		result := wire.ReadResult{Range: resp}
 		switch {

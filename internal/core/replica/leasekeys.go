@@ -31,13 +31,14 @@ type keysRequest struct {
 	closed bool
 	// passesClears means that ranges which are being deleted may not matter to it.
 	passesClears bool
+	bytesMax     int
 }
 
 func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
 	ask := &keysRequest{
 		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
 		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next, revokes: req.GrantID != 0,
-		passesClears: !req.Next,
+		passesClears: !req.Next, bytesMax: mvcc.LowerBound(l.cfg.Bounds.AnswerBytesMax, req.BytesMax),
 	}
 	if ask.revokes && l.queue.revisions.IsSelfSequenced() {
 		state, _ := l.states.get(req.ID)
@@ -136,7 +137,7 @@ func (l *leaseIndex) work(now wire.Instant, out *Output) bool {
 // keysResponse lists keys. It tells a revocation which grant of the lease they are attached to.
 func (l *leaseIndex) keysResponse(ask *keysRequest, keysMax int) *wire.Response {
 	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
-		ask.keys.Intersect(l.state.desc.Range()), ask.id, keysMax, l.cfg.Bounds.AnswerBytesMax)
+		ask.keys.Intersect(l.state.desc.Range()), ask.id, keysMax, ask.bytesMax)
 	if err != nil {
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	}

@@ -144,7 +144,8 @@ func (t *Try) Requests(at kv.Revision) (requests []wire.Request) {
 	t.at = at
 	for _, p := range t.parts {
 		req := wire.Request{Shard: p.shard.ID, Prepare: &p.prepare}
-		if p.prepare.MultiRead.At = at; t.ReadOnly() {
+		p.prepare.MultiRead.At, p.prepare.MultiRead.BytesMax = at, t.req.BytesMax
+		if t.ReadOnly() {
 			req.Prepare, req.MultiRead = nil, &p.prepare.MultiRead
 		}
 		requests = append(requests, req)

@@ -29,6 +29,8 @@ type MultiRead struct {
 	// Compares pair up with the last len(Compares) reads. Such a read needs only one key:
 	// one that fails the compare, or else any.
 	Compares []kv.Compare
+	// BytesMax is the kv.TxnRequest.BytesMax of the transaction.
+	BytesMax int
 }
 
 // CompareOf returns the compare that belongs to a read, nil if there is none.
@@ -301,6 +303,8 @@ type Lease struct {
 	// leader knows, which may not be the last. LeaseActivate is answered once it is proposed, which
 	// is enough for a transaction in that shard alone.
 	Early bool
+	// BytesMax, unless 0, lowers the bound for the keys that LeaseKeys and LeaseTimeToLive list.
+	BytesMax int
 }
 
 // Once reports whether the request must not be sent twice. It is false for nil.

@@ -7,16 +7,17 @@ import (
 )
 
 const (
-	leaseOp      = 1<<2 | kindUint
-	leaseID      = 2<<2 | kindUint
-	leaseTTL     = 3<<2 | kindUint
-	leaseShard   = 4<<2 | kindUint
-	leaseGrantID = 5<<2 | kindUint
-	leaseSplits  = 6<<2 | kindUint
-	leaseFrom    = 7<<2 | kindBytes
-	leaseNext    = 8<<2 | kindUint
-	leaseEpoch   = 9<<2 | kindUint
-	leaseEarly   = 10<<2 | kindUint
+	leaseOp       = 1<<2 | kindUint
+	leaseID       = 2<<2 | kindUint
+	leaseTTL      = 3<<2 | kindUint
+	leaseShard    = 4<<2 | kindUint
+	leaseGrantID  = 5<<2 | kindUint
+	leaseSplits   = 6<<2 | kindUint
+	leaseFrom     = 7<<2 | kindBytes
+	leaseNext     = 8<<2 | kindUint
+	leaseEpoch    = 9<<2 | kindUint
+	leaseEarly    = 10<<2 | kindUint
+	leaseBytesMax = 11<<2 | kindUint
 
 	leaseResponseLease   = 1<<2 | kindStruct
 	leaseResponseIDs     = 2<<2 | kindBytes
@@ -54,6 +55,7 @@ func appendLease(buf []byte, q *Lease) []byte {
 	buf = appendBool(buf, leaseNext, q.Next)
 	buf = appendUint(buf, leaseEpoch, q.Epoch)
 	buf = appendBool(buf, leaseEarly, q.Early)
+	buf = appendUint(buf, leaseBytesMax, uint64(q.BytesMax))
 	return appendEnd(buf)
 }
 
@@ -79,6 +81,8 @@ func (r *reader) lease() *Lease {
 			out.From = r.bytes()
 		case leaseEarly:
 			out.Early = r.bool()
+		case leaseBytesMax:
+			out.BytesMax = int(r.uint())
 		case leaseNext:
 			out.Next = r.bool()
 		default:

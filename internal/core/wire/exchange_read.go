@@ -10,6 +10,7 @@ const (
 	multiReadAt       = 1<<2 | kindUint
 	multiReadReads    = 2<<2 | kindList
 	multiReadCompares = 3<<2 | kindList
+	multiReadBytesMax = 4<<2 | kindUint
 
 	singleReadRange = 1<<2 | kindStruct
 
@@ -28,7 +29,7 @@ func appendMultiRead(buf []byte, q *MultiRead) []byte {
 	buf = appendUint(buf, multiReadAt, uint64(q.At))
 	buf = appendElements(buf, multiReadReads, q.Reads, appendSingleRead)
 	buf = appendElements(buf, multiReadCompares, q.Compares, appendCompare)
-	return appendEnd(buf)
+	return appendEnd(appendUint(buf, multiReadBytesMax, uint64(q.BytesMax)))
 }
 
 func (r *reader) multiRead(out *MultiRead) {
@@ -40,6 +41,8 @@ func (r *reader) multiRead(out *MultiRead) {
 			out.Reads = elements(r, singleReadSizeMin, (*reader).singleRead)
 		case multiReadCompares:
 			out.Compares = elements(r, compareSizeMin, (*reader).compare)
+		case multiReadBytesMax:
+			out.BytesMax = int(r.uint())
 		default:
 			r.skip(tag)
 		}

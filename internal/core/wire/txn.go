@@ -6,6 +6,7 @@ const (
 	txnCompares = 1<<2 | kindList
 	txnSuccess  = 2<<2 | kindList
 	txnFailure  = 3<<2 | kindList
+	txnBytesMax = 4<<2 | kindUint
 
 	opRange  = 1<<2 | kindStruct
 	opPut    = 2<<2 | kindStruct
@@ -66,7 +67,7 @@ func appendTxn(buf []byte, t *kv.TxnRequest) []byte {
 	buf = appendElements(buf, txnCompares, t.Compares, appendCompare)
 	buf = appendElements(buf, txnSuccess, t.Success, appendOp)
 	buf = appendElements(buf, txnFailure, t.Failure, appendOp)
-	return appendEnd(buf)
+	return appendEnd(appendUint(buf, txnBytesMax, uint64(t.BytesMax)))
 }
 
 func (r *reader) txn() *kv.TxnRequest {
@@ -84,6 +85,8 @@ func (r *reader) txn() *kv.TxnRequest {
 			out.Success = r.ops()
 		case txnFailure:
 			out.Failure = r.ops()
+		case txnBytesMax:
+			out.BytesMax = int(r.uint())
 		default:
 			r.skip(tag)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/timing"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -22,7 +23,7 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 	case c.lease == nil && c.req.LeaseKeys && len(resp.Shards) > 0:
 		c.lease, c.leaseBytes = resp, 0
 		for _, shard := range resp.Shards {
-			ask := &wire.Lease{Op: wire.LeaseKeys, ID: c.req.Lease.ID}
+			ask := &wire.Lease{Op: wire.LeaseKeys, ID: c.req.Lease.ID, BytesMax: c.req.Lease.BytesMax}
 			if s := cs.rpc.Shard(shard); s != nil {
 				ask.Splits = s.Splits
 			}
@@ -45,7 +46,8 @@ func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.Lease
 	for _, key := range keys {
 		c.leaseBytes += len(key)
 	}
-	if most := leaseAnswersMax * cs.cfg.Bounds.AnswerBytesMax; c.leaseBytes > most {
+	most := mvcc.LowerBound(leaseAnswersMax*cs.cfg.Bounds.AnswerBytesMax, ask.BytesMax)
+	if c.leaseBytes > most {
 		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge,
 			"lease %d has more than %d bytes of keys, too many to list", int64(ask.ID), most)})
 		return

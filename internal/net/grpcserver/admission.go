@@ -31,7 +31,7 @@ func (e ConnRefusedError) Error() string { return string(e) }
 // block.
 type Slot interface {
 	// Reserve is called with the length of a message before it is read, with that of long
-	// metadata, and as a unary request is decompressed. An error fails the call; for a message of a
+	// metadata, and as a request is decompressed. An error fails the call; for a message of a
 	// stream it resets that.
 	Reserve(bytes int) error
 	// Charge adds bytes that are in memory already: a unary response. It gives back those of a
@@ -145,6 +145,25 @@ func (st *stream) reserve(bytes int) error {
 	return err
 }
 
+// reserveForHandler is reserve for the handler's copy of its message.
+func (st *stream) reserveForHandler(bytes int) error {
+	if st.method.unary != nil {
+		return st.reserve(bytes)
+	}
+	in := &st.input
+	in.mu.Lock()
+	before, err := in.reserved, st.Err()
+	if err == nil && !errors.Is(in.failure, context.Canceled) { // else nothing would give it back
+		err = st.reserve(bytes)
+	}
+	in.handled += in.reserved - before
+	in.mu.Unlock()
+	if err != nil {
+		st.endUnread()
+	}
+	return err
+}
+
 // unreserve gives back memory of a stream's messages. The input's lock is held.
 func (st *stream) unreserve(bytes int) {
 	if slot := st.admission.slot; slot != nil && bytes > 0 {
@@ -159,6 +178,7 @@ func (st *stream) dropMessages() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	st.unreserve(in.reserved)
+	in.handled = 0
 	in.stopTimer()
 	in.messages, in.partial, in.failure = nil, nil, context.Canceled
 }

@@ -32,9 +32,10 @@ type input struct {
 	// partial is an incomplete message, messages are complete and wait for the handler.
 	partial  *buffer
 	messages []*buffer
-	// reserved is the memory of a stream's messages. refused is set if its Slot has no more.
-	reserved int
-	refused  bool
+	// reserved is the memory of a stream's messages, and handled the part of the one that the
+	// handler has. refused is set if its Slot has no more.
+	reserved, handled int
+	refused           bool
 	// failure is the error that stopped reading.
 	failure error
 	// windowUsed are bytes that were received and not yet returned to the stream's
@@ -215,17 +216,15 @@ func (st *stream) decompress(b *buffer) ([]byte, error) {
 	return st.inflate(r, 2*len(data))
 }
 
-// inflate reads a decompressed message, which may have about size bytes. A unary call reserves the
+// inflate reads a decompressed message, which may have about size bytes. It reserves the
 // memory before each step, since a few bytes can stand for the longest message.
 func (st *stream) inflate(r io.Reader, size int) (plain []byte, _ error) {
 	limit := st.conn.server.opts.MessageBytesMax
 	for len(plain) <= limit {
 		if len(plain) == cap(plain) {
 			more := min(max(size, len(plain)), limit+1-len(plain))
-			if st.method.unary != nil {
-				if err := st.reserve(more); err != nil {
-					return nil, err
-				}
+			if err := st.reserveForHandler(more); err != nil {
+				return nil, err
 			}
 			plain = append(make([]byte, 0, len(plain)+more), plain...)
 		}
@@ -311,16 +310,19 @@ func (st *stream) wakeHandler() {
 	}
 }
 
-// nextMessage waits for a message. It returns io.EOF after the last.
+// nextMessage waits for a message, whose memory counts until the next call. It returns io.EOF after
+// the last.
 func (st *stream) nextMessage() (*buffer, error) {
 	in := &st.input
 	for {
 		in.mu.Lock()
+		st.unreserve(in.handled)
+		in.handled = 0
 		// Load ended first: if it is set, all messages are in the list.
 		ended := in.ended.Load()
 		if len(in.messages) > 0 {
 			message := in.messages[0]
-			st.unreserve(bufferBytes + len(message.bytes) - messageHeadBytes)
+			in.handled = bufferBytes + len(message.bytes) - messageHeadBytes
 			clear(in.messages[:1])
 			in.messages = in.messages[1:]
 			st.timePartialMessage()

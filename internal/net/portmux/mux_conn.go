@@ -28,6 +28,7 @@ type muxConn struct {
 
 	// answering is set while the server handles a request.
 	answering atomic.Bool
+	header    longHeader
 	mu        sync.Mutex
 	// deadlinePassed is true if the read deadline is in the past. Closing wake ends the
 	// wait of delayEOF.
@@ -42,6 +43,7 @@ type muxConn struct {
 func SetAnswering(conn net.Conn, isAnswering bool) {
 	if c, ok := conn.(*muxConn); ok {
 		c.answering.Store(isAnswering)
+		c.header.end()
 	}
 }
 
@@ -58,7 +60,13 @@ func (c *muxConn) Close() error {
 // Read implements io.Reader.
 func (c *muxConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
+		if err := c.header.holdIfLong(); err != nil {
+			return 0, err
+		}
 		n, err := c.Conn.Read(b)
+		if c.header.hold != nil && !c.answering.Load() {
+			c.header.bytes.Add(int64(n))
+		}
 		if n == 0 && err == io.EOF && c.answering.Load() {
 			err = c.delayEOF(err)
 		}

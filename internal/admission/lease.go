@@ -1,0 +1,66 @@
+package admission
+
+import (
+	"context"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// A key of a lease takes keyCopies times its bytes and keyMemory: decoded, as text and encoded.
+	keyCopies, keyMemory = 4, 128
+	// idMemory is the same for a lease in the list of all.
+	idMemory = 128
+)
+
+// Lease is LeaseTimeToLive of a store. It holds the memory of the answer until ctx ends.
+func (l *Ledger) Lease(
+	ctx context.Context, s kv.Store, id kv.LeaseID, withKeys bool,
+) (kv.Lease, error) {
+	read := func() (kv.Lease, error) { return s.LeaseTimeToLive(ctx, id, withKeys) }
+	if !withKeys {
+		return read()
+	}
+	return unsized(ctx, l, read, func(lease kv.Lease) (bytes int64) {
+		for _, key := range lease.Keys {
+			bytes += keyCopies*int64(len(key)) + keyMemory
+		}
+		return bytes
+	})
+}
+
+// Leases is Lease for the list of all.
+func (l *Ledger) Leases(ctx context.Context, s kv.Store) (kv.LeaseList, error) {
+	read := func() (kv.LeaseList, error) { return s.Leases(ctx) }
+	memory := func(list kv.LeaseList) int64 { return idMemory * int64(len(list.IDs)) }
+	return unsized(ctx, l, read, memory)
+}
+
+// unsized reads an answer whose length nothing predicts.
+func unsized[T any](
+	ctx context.Context, l *Ledger, read func() (T, error), memory func(T) int64,
+) (T, error) {
+	resp, held, err := answer(ctx, l, nil, Control, asGuess(ctx, l, read), memory)
+	held.ReleaseAfter(ctx)
+	return resp, err
+}
+
+// A shard makes a list of up to pageBytes at once, and only one at a time. longListBytes is more than
+// a store would list.
+const pageBytes, longListBytes = 1 << 20, 256 << 20
+
+// ListKeys calls list with a bound for the keys of a lease. If that returns kv.ErrTooLarge, it waits
+// for the memory of the longest list that the node allows, and calls it again.
+func (l *Ledger) ListKeys(ctx context.Context, list func(bytesMax int) error) error {
+	if err := list(pageBytes); !errors.Is(err, kv.ErrTooLarge) {
+		return err
+	}
+	bytesMax := min(l.Size(LongAnswers)/keyCopies, longListBytes)
+	held, err := l.awaitInTime(ctx, LongAnswers, 2*bytesMax)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	return list(int(bytesMax))
+}
