@@ -39,6 +39,7 @@ var behaviors = []behavior{
 	{tenant: "transactions", clients: 16, run: transact},
 	{tenant: "puts", clients: 60, run: putInBursts},
 	{tenant: "deletes", clients: 12, prepare: putAndDeleteBulk, run: watchDeletes},
+	{tenant: "amplifiers", clients: 4, prepare: putLeased, run: amplify},
 	{tenant: "idlers", clients: 300, run: sendOnceAndIdle},
 }
 

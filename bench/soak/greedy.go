@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	random "math/rand/v2"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -153,6 +154,72 @@ func transact(ctx context.Context, c *client) {
 		func() { c.callHTTP(ctx, "POST /v3/kv/txn", nested().v3) },
 		func() { c.ask(ctx, method, false, nested().message) },
 	)
+}
+
+// burstCalls is how many calls of a client begin at the same moment.
+const burstCalls = 30
+
+// putLeased gives lease 1 many keys, beside the bulk.
+func putLeased(ctx context.Context, c *client) {
+	putBulk(ctx, c)
+	c.call(ctx, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{ID: 1, TTL: 100_000})
+	for i := range 160 {
+		puts := new(pb.TxnRequest)
+		for j := range 128 {
+			puts.Success = append(puts.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{
+				RequestPut: &pb.PutRequest{Key: fmt.Appendf(nil, "%097d%03d", i, j), Lease: 1},
+			}})
+		}
+		c.call(ctx, pb.KV_Txn_FullMethodName, puts)
+	}
+}
+
+// amplify sends short requests that need much memory, in bursts on a new connection.
+func amplify(ctx context.Context, c *client) {
+	gets, keeps := new(pb.TxnRequest), new(pb.TxnRequest)
+	for i := range 30 {
+		key := fmt.Append(nil, "bulk/", i)
+		gets.Success = append(gets.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{
+			RequestRange: &pb.RangeRequest{Key: key},
+		}})
+		keeps.Success = append(keeps.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{
+			RequestPut: &pb.PutRequest{Key: key, IgnoreValue: true},
+		}})
+	}
+	burst := func(call func()) func() {
+		return func() {
+			var calls sync.WaitGroup
+			for range burstCalls {
+				calls.Go(call)
+			}
+			calls.Wait()
+		}
+	}
+	longWatch := watchOf(&pb.WatchCreateRequest{Key: make([]byte, longBytes)})
+	inTurns(ctx, 10*time.Second,
+		burst(func() { c.call(ctx, pb.KV_Txn_FullMethodName, gets) }),
+		func() { c.call(ctx, pb.KV_Txn_FullMethodName, keeps) },
+		burst(func() { c.callHTTP(ctx, "GET /v1/leases/1?keys", "") }),
+		burst(func() { c.callHTTP(ctx, "GET /v1/history?key=bulk/0", "") }),
+		burst(func() {
+			stream, err := pb.NewWatchClient(c).Watch(c.signed(ctx), grpc.UseCompressor(gzip.Name))
+			if err == nil {
+				_ = stream.Send(longWatch)
+			}
+		}),
+		burst(func() { c.leaveHeaderUnfinished(ctx) }),
+	)
+}
+
+func (c *client) leaveHeaderUnfinished(ctx context.Context) {
+	conn, err := net.Dial("tcp", c.address)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	_, _ = io.WriteString(conn, "GET /v1/kv/a HTTP/1.1\r\nCookie: "+strings.Repeat("c", 500_000))
+	_, _ = io.Copy(io.Discard, conn)
 }
 
 // longPuts returns calls that each put a long value.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -138,21 +139,59 @@ func TestAnswerWaitsForItsMemory(t *testing.T) {
 	})
 }
 
-func TestWriteRunsOnce(t *testing.T) {
-	for held, want := range map[int64]error{1 << 20: nil, 2 << 20: kv.ErrUncertain} {
-		l, runs := sized(Answers, 1<<20), 0
-		l.Open(t.Context(), Answers).Set(held)
-		swap := &kv.PutRequest{Key: []byte("a"), PrevKV: true}
-		req := kv.TxnRequest{Success: []kv.Op{{Put: swap}}}
-		_, _, err := l.Txn(t.Context(), kv.DefaultLimits, &req, func() (kv.TxnResponse, error) {
-			runs++
-			put := kv.PutResponse{Prev: &kv.KeyValue{Value: make([]byte, 100<<10)}}
-			return kv.TxnResponse{Results: []kv.Result{{Put: &put}}}, nil
-		})
-		if runs != 1 || !errors.Is(err, want) {
-			t.Errorf("beside %d bytes: %v after %d runs", held, err, runs)
+// A transaction begins with what is free, and waits only once its answer is known to be long.
+func TestTxnAsksForItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const valueBytes = 1 << 20
+		l := sized(Answers, 10<<20)
+		ctx, _ := dial(t, l, "a:1")
+		swap := func() (bounds []int) {
+			put := &kv.PutRequest{Key: []byte("a"), PrevKV: true}
+			req := kv.TxnRequest{Success: []kv.Op{{Put: put}}}
+			_, h, err := l.Txn(ctx, kv.DefaultLimits, &req, func() (_ kv.TxnResponse, err error) {
+				for bounds = []int{req.BytesMax}; err == nil && req.BytesMax < valueBytes; {
+					req.BytesMax, err = req.Shape.Grow()
+					bounds = append(bounds, req.BytesMax)
+				}
+				put := kv.PutResponse{Prev: &kv.KeyValue{Value: make([]byte, valueBytes)}}
+				return kv.TxnResponse{Results: []kv.Result{{Put: &put}}}, err
+			})
+			if held := l.Holders()[0].AnswerBytes; err != nil || held>>20 != 2 {
+				t.Errorf("%v, with %d bytes", err, held)
+			}
+			h.Release()
+			return bounds
 		}
-	}
+		if got := swap(); !slices.Equal(got, []int{8 << 10, 128 << 10, 2 << 20}) {
+			t.Errorf("the first has the bounds %v", got)
+		}
+		if got := swap(); len(got) != 1 {
+			t.Errorf("the second has the bounds %v", got)
+		}
+		others, _ := l.Take(ctx, Answers, 7<<20)
+		time.AfterFunc(time.Second, others.Release)
+		began := time.Now()
+		if got := swap(); len(got) != 2 || got[0] != 8<<10 || time.Since(began) != time.Second {
+			t.Errorf("beside others it has the bounds %v, after %v", got, time.Since(began))
+		}
+	})
+}
+
+func TestLongListOfKeysWaitsForItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := sized(LongAnswers, 40<<20)
+		others, _ := l.Take(t.Context(), LongAnswers, 30<<20)
+		time.AfterFunc(time.Second, others.Release)
+		began, bounds := time.Now(), map[int]time.Duration{}
+		err := l.ListKeys(t.Context(), func(bytesMax int) error {
+			bounds[bytesMax] = time.Since(began)
+			return kv.ErrTooLarge
+		})
+		want := map[int]time.Duration{1 << 20: 0, 10 << 20: time.Second}
+		if !errors.Is(err, kv.ErrTooLarge) || !maps.Equal(bounds, want) || l.IsBusy() {
+			t.Errorf("%v after the bounds %v", err, bounds)
+		}
+	})
 }
 
 func TestWhichRangesWait(t *testing.T) {

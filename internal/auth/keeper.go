@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// pollInterval is the interval between polls of the users and roles.
-	pollInterval = 500 * time.Millisecond
+	// pollInterval is the interval between polls of the users and roles. Without authentication no
+	// view expires, and Change asks the nodes to poll, so openPollInterval will do.
+	pollInterval, openPollInterval = 500 * time.Millisecond, time.Second
 	// ViewTTL is how long a node trusts the users and roles that it has fetched. After a
 	// revocation, Change waits this long, so that every node's view has expired.
 	ViewTTL = 2 * time.Second
@@ -160,8 +161,12 @@ func (k *Keeper) poll(ctx context.Context) {
 			}
 			k.noteUsers()
 		})
+		interval := pollInterval
+		if v := k.known.Load(); v.isFresh() && !v.tables.Enabled && k.failure.Load() == nil {
+			interval = openPollInterval
+		}
 		select {
-		case <-sched.Beat(pollInterval):
+		case <-sched.Beat(interval):
 		case <-k.pollNow:
 		case <-ctx.Done():
 		}

@@ -84,9 +84,17 @@ type driver struct {
 	oversized *oversized
 }
 
+// rest is the pause of a loop. Those that only poll share their wake-ups with the node's chores.
+func (s *Store) rest(ctx context.Context, pause time.Duration) bool {
+	if pause == pollPause {
+		return s.cfg.Runtime.AwaitBeat(ctx, pause)
+	}
+	return s.cfg.Runtime.Sleep(ctx, pause)
+}
+
 func (s *Store) drive(ctx context.Context) {
 	d, raises := driver{Store: s}, false
-	for pause := time.Duration(0); s.cfg.Runtime.Sleep(ctx, pause); {
+	for pause := time.Duration(0); s.rest(ctx, pause); {
 		r, err := s.refresh(ctx)
 		if err == nil && s.isIdle(r) {
 			s.progress.update(func() { s.progress.problems = [tasks]string{} })

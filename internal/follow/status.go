@@ -100,7 +100,7 @@ func (s *Store) report(t task, err error) {
 func (s *Store) measureLag(ctx context.Context) {
 	p, checks := &s.progress, checker{Store: s}
 	var reached mark
-	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
+	for pause := stepPause; s.rest(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
 		s.closeUnused()

@@ -93,7 +93,7 @@ func (s *Store) alignTenants(ctx context.Context) error {
 // keepAligned runs alignTenants on the leader, for each record of the cluster.
 func (s *Store) keepAligned(ctx context.Context) {
 	var aligned uint64
-	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
+	for pause := stepPause; s.rest(ctx, pause); {
 		r, err := s.known.Load(), error(nil)
 		// A deposed leader's map may arrive after the promotion.
 		if s.leads() && s.hasTenants() && (r.Epoch > aligned ||

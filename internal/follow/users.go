@@ -137,7 +137,7 @@ const passwordsShare = 50
 func (s *Store) mirrorUsers(ctx context.Context) {
 	var passwordsAt time.Time
 	var backoff sched.Backoff
-	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
+	for pause := pollPause; s.rest(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
 		if r.forwards() {

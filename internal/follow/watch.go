@@ -159,7 +159,7 @@ const idlePollsMax = 4
 // endWatches ends the watches that would miss the writes of a cluster that has taken over. For a
 // tenant it returns when none is open.
 func (s *Store) endWatches(ctx context.Context) {
-	for wasLeft := false; s.cfg.Runtime.Sleep(ctx, pollPause); {
+	for wasLeft := false; s.rest(ctx, pollPause); {
 		if s.tenant != nil && !s.streams.keepPolling() {
 			return
 		}

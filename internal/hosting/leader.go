@@ -28,11 +28,11 @@ func (m *Manager) Run(ctx context.Context) {
 	var seen map[jobState]sighting
 	var tried map[tenancy.Action]attempt
 	m.cfg.Runtime.Parallel(func() {
-		for m.cfg.Runtime.Sleep(ctx, stepInterval) {
+		for m.cfg.Runtime.AwaitBeat(ctx, stepInterval) {
 			seen = m.abandonOverdue(ctx, seen)
 		}
 	}, func() {
-		for m.cfg.Runtime.Sleep(ctx, stepInterval) {
+		for m.cfg.Runtime.AwaitBeat(ctx, stepInterval) {
 			tried = m.step(ctx, tried)
 			m.failures.Store(new(failures(tried)))
 		}

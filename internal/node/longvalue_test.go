@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -42,5 +43,53 @@ func TestTheLongestValue(t *testing.T) {
 			t.Errorf("the event of %q lacks its previous value: %v", key, err)
 		}
 		stream.Close()
+	}
+}
+
+// A transaction that exceeds its BytesMax has no effect, and runs again with the next one.
+func TestTransactionGrowsItsBound(t *testing.T) {
+	t.Parallel()
+	c := planCluster(t, 2, Cluster{Shards: 2, Replicas: 1}, Config{hooks: steady})
+	c.start(0)
+	c.start(1)
+	c.awaitReady(0)
+	c.awaitReady(1)
+	const low, high = "a", "\xf0"
+	c.put(0, low, strings.Repeat("v", 1000))
+	c.put(0, high, strings.Repeat("v", 1000))
+	get := func(key string) kv.Op {
+		return kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange([]byte(key))}}
+	}
+	keep := func(key string) kv.Op {
+		return kv.Op{Put: &kv.PutRequest{Key: []byte(key), IgnoreValue: true}}
+	}
+	version := int64(1)
+	for _, ops := range [][]kv.Op{
+		{get(low)},
+		{get(high)},
+		{get(low), get(high)},
+		{keep(low)},
+		{keep(low), get(high)},
+		{keep(low), keep(high)},
+	} {
+		req := kv.TxnRequest{Success: ops, BytesMax: 500}
+		if _, err := c.nodes[0].Txn(t.Context(), req); !errors.Is(err, kv.ErrTooLarge) {
+			t.Errorf("%d operations that can't grow: %v", len(ops), err)
+		}
+		kv.DefaultLimits.Measure(&req)
+		bounds := []int{900, 5000}
+		req.Shape.Grow = func() (next int, _ error) {
+			next, bounds = bounds[0], bounds[1:]
+			return next, nil
+		}
+		resp, err := c.nodes[0].Txn(t.Context(), req)
+		if err != nil || len(bounds) > 0 {
+			t.Fatalf("%v, with the bounds %v left", err, bounds)
+		}
+		if put := resp.Results[0].Put; put != nil {
+			if version++; put.Version != version {
+				t.Errorf("the version is %d, want %d", put.Version, version)
+			}
+		}
 	}
 }

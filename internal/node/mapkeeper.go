@@ -101,13 +101,12 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 }
 
 // leavePause is how long a node has to end before the others remove it from the map.
-const leavePause = 5 * followPause
+const leavePause = 500 * time.Millisecond
 
 // isDrained reports whether the node is leaving, and has no replica any more.
 func (k *mapKeeper) isDrained() bool {
-	m, threads := k.shards.Map(), k.threads.get()
-	self := m.Node(k.self.ID)
-	if self == nil || self.State != placement.NodeLeaving || len(threads) == 0 {
+	threads := k.threads.get()
+	if !k.isLeaving() || len(threads) == 0 {
 		return false
 	}
 	held := 0
@@ -121,10 +120,10 @@ func (k *mapKeeper) isDrained() bool {
 	return held == 0 && k.ownRemovals.Load() == 0
 }
 
-// followPause is the pause between two checks for a new map, maintainPause that between
+// drainPause is the pause between two checks of a node that leaves, maintainPause that between
 // two checks for necessary changes.
 const (
-	followPause   = 100 * time.Millisecond
+	drainPause    = 100 * time.Millisecond
 	maintainPause = time.Second
 )
 
@@ -134,17 +133,37 @@ func (k *mapKeeper) run() {
 	if len(k.shards.Map().Nodes) == 0 { // now, or it would undo a move in the first second
 		k.noteAnnounced()
 	}
-	for maintained := time.Now(); sched.AwaitBeat(k.stopping, followPause); {
+	changed := make(chan struct{}, 1)
+	k.shards.Subscribe(func(*placement.Map) {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	for maintainDue := time.After(maintainPause); k.stopping.Err() == nil; {
 		k.membership.drained.Store(k.isDrained())
 		if err := k.follow(); err != nil {
 			k.fail(err)
 			return
 		}
-		if time.Since(maintained) > maintainPause {
+		var drainDue <-chan time.Time
+		if k.isLeaving() {
+			drainDue = time.After(drainPause)
+		}
+		select {
+		case <-maintainDue:
 			k.maintain()
-			maintained = time.Now()
+			maintainDue = sched.Beat(maintainPause)
+		case <-changed:
+		case <-drainDue:
+		case <-k.stopping.Done():
 		}
 	}
+}
+
+func (r *resources) isLeaving() bool {
+	self := r.shards.Map().Node(r.self.ID)
+	return self != nil && self.State == placement.NodeLeaving
 }
 
 // confirmMap gets the cluster's current map once. That of a node that has just started may be

@@ -121,7 +121,8 @@ func (m *membership) setPeers(ids []kv.NodeID) {
 
 // run passes events to the machine and carries out its steps, until the node stops.
 func (m *membership) run() {
-	beat := sched.Beat(lifecycle.StepInterval)
+	interval := lifecycle.StepInterval
+	beat := sched.Beat(interval)
 	for greeted := time.Now(); ; {
 		var err error
 		select {
@@ -132,7 +133,7 @@ func (m *membership) run() {
 		case call := <-m.calls:
 			call()
 		case now := <-beat:
-			beat = sched.Beat(lifecycle.StepInterval)
+			beat = sched.Beat(interval)
 			isDue := now.Sub(greeted).Round(lifecycle.StepInterval) >= greetPause
 			if isDue || m.role() == wire.RoleUndecided {
 				m.send(m.machine.Member().Greetings())
@@ -148,7 +149,18 @@ func (m *membership) run() {
 			m.end(err)
 			return
 		}
+		if next := m.stepInterval(); next != interval {
+			interval, beat = next, sched.Beat(next)
+		}
 	}
+}
+
+// stepInterval is long while the node serves. Each wake-up counts on an idle one.
+func (m *membership) stepInterval() time.Duration {
+	if m.connected && m.role() != wire.RoleUndecided && m.Standing().Leader != 0 && !m.isLeaving() {
+		return lifecycle.SettledStepInterval
+	}
+	return lifecycle.StepInterval
 }
 
 // hear passes a hello to run. It does not block: the sender dials again.

@@ -68,7 +68,8 @@ func RoutineRate(stored, written int64) int64 {
 
 // RoutineCost is VerifyCost at a RoutineRate.
 func RoutineCost(bytes int, rate int64) time.Duration {
-	return time.Duration(max(bytes, verifyBytesMin)) * time.Second / time.Duration(rate)
+	const bytesMin = 256 << 10 // or many empty shards would keep an idle node busy
+	return time.Duration(max(bytes, bytesMin)) * time.Second / time.Duration(rate)
 }
 
 // VerifyCost is Cost for reading data only to verify it. It has a fixed rate, even on an idle node.

@@ -15,6 +15,8 @@ type Runtime interface {
 	Now() time.Time
 	// Sleep returns false if ctx ends first.
 	Sleep(ctx context.Context, d time.Duration) bool
+	// AwaitBeat is Sleep for a chore that repeats. It may end earlier: see Beat.
+	AwaitBeat(ctx context.Context, period time.Duration) bool
 	Random() uint64
 	// Parallel runs tasks concurrently, and waits for all.
 	Parallel(tasks ...func())
@@ -37,6 +39,11 @@ func (RealTime) Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// AwaitBeat implements Runtime.
+func (RealTime) AwaitBeat(ctx context.Context, period time.Duration) bool {
+	return AwaitBeat(ctx, period)
 }
 
 // Parallel implements Runtime.

@@ -33,7 +33,7 @@ func (all *tenantStores) answerFacts([]byte) []byte {
 // exchangeFacts tells the stores what the other nodes know, until the server stops. One request to
 // each node serves all tenants.
 func (all *tenantStores) exchangeFacts() {
-	for had := false; (sched.RealTime{}).Sleep(all.ctx, follow.FactsPause); {
+	for had := false; sched.AwaitBeat(all.ctx, follow.FactsPause); {
 		has := len(all.facts()) > 0
 		if !has && !had {
 			continue

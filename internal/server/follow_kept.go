@@ -80,7 +80,7 @@ func newKeptFiles(dir, node string) *keptFiles {
 
 // run notices the files that the operator deletes, until ctx ends.
 func (k *keptFiles) run(ctx context.Context) {
-	for ok := true; ok; ok = (sched.RealTime{}).Sleep(ctx, time.Second) {
+	for ok := true; ok; ok = sched.AwaitBeat(ctx, time.Second) {
 		if files := k.listed.Load(); files == nil || len(*files) > 0 {
 			k.mu.Lock()
 			k.list()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -129,6 +130,7 @@ func TestLongRequestsAreCounted(t *testing.T) {
 		"POST /v3/kv/put" + head + "\r\nContent-Length: 100000\r\n\r\n{",
 		"POST /v3/watch" + head + "\r\nTransfer-Encoding: chunked\r\n\r\nfffff\r\n\"" + long,
 		"GET /v1/watch?prefix=a" + head + "\r\nLong: " + long + "\r\n\r\n",
+		"GET /v1/kv/a" + head + "\r\nUnfinished: " + long,
 		http2.ClientPreface + unfinishedHeader(),
 	} {
 		conn, err := net.Dial("tcp", l.address)
@@ -138,6 +140,62 @@ func TestLongRequestsAreCounted(t *testing.T) {
 		l.await(func() bool { return l.held().RequestBytes >= int64(len(request)) })
 		l.must(conn.Close())
 		l.await(func() bool { return l.held() == kv.Holder{} })
+	}
+}
+
+// Without memory for their answers, calls wait, and have no effect meanwhile.
+func TestLongAnswersWaitForMemory(t *testing.T) {
+	suite.SkipIfQuick(t)
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{})
+	ctx, conn := l.dial("ann")
+	keys, leases := pb.NewKVClient(conn), pb.NewLeaseClient(conn)
+	for id := range int64(200) {
+		_, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id + 1, TTL: 1000})
+		l.must(err)
+	}
+	long := []byte(strings.Repeat("k", 50_000))
+	for _, key := range [][]byte{[]byte("a"), long} {
+		_, err := keys.Put(ctx, &pb.PutRequest{Key: key, Value: long, Lease: 1})
+		l.must(err)
+	}
+	history, err := http.NewRequest(http.MethodGet, "http://"+l.address+"/v1/history?key=a", nil)
+	l.must(err)
+	history.Header.Set("Authorization", "Bearer "+l.tokens["ann"])
+	l.ledger.SetSize(admission.Answers, 1<<20)
+	for name, call := range map[string]func() (any, error){
+		"a previous value": func() (any, error) {
+			return keys.Put(ctx, &pb.PutRequest{Key: []byte("a"), Value: long, PrevKv: true})
+		},
+		"a kept value": func() (any, error) {
+			return keys.Put(ctx, &pb.PutRequest{Key: []byte("a"), IgnoreValue: true})
+		},
+		"the keys of a lease": func() (any, error) {
+			return leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1, Keys: true})
+		},
+		"all leases": func() (any, error) { return leases.LeaseLeases(ctx, &pb.LeaseLeasesRequest{}) },
+		"a history": func() (any, error) {
+			resp, err := http.DefaultClient.Do(history)
+			if err != nil {
+				return nil, err
+			}
+			return nil, resp.Body.Close()
+		},
+	} {
+		ann := admission.WithAccount(t.Context(), l.ledger.Of(admission.UserName("ann")))
+		others, done := l.ledger.Open(ann, admission.Answers), make(chan error)
+		others.Set(10 << 20)
+		go func() { _, err := call(); done <- err }()
+		l.await(func() bool { return l.held().Waiting == 1 })
+		others.Release()
+		if err := <-done; err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		l.await(func() bool { return l.held().AnswerBytes == 0 })
+	}
+	got, err := keys.Range(ctx, &pb.RangeRequest{Key: []byte("a")})
+	if l.must(err); got.Kvs[0].Version != 3 {
+		t.Errorf("three puts have made the version %d", got.Kvs[0].Version)
 	}
 }
 

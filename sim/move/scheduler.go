@@ -116,6 +116,10 @@ func (s *scheduler) Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
+func (s *scheduler) AwaitBeat(ctx context.Context, period time.Duration) bool {
+	return s.Sleep(ctx, period)
+}
+
 func (s *scheduler) Parallel(tasks ...func()) {
 	var spawned []*task
 	for _, run := range tasks {

@@ -135,3 +135,14 @@ func answersOf(try string) (answers []Answer) {
 	}
 	return answers
 }
+
+func TestRoundLeavesNewHistoryToTheNext(t *testing.T) {
+	at := func(rev kv.Revision) string { return string(keyspace.HistoryKey(nil, 1, rev, 0)) }
+	leases := string(keyspace.LeaseIndexSpans(1).Start)
+	for next, want := range map[string]string{at(100): at(100), at(101): leases} {
+		r, answer := Round{Revision: 100}, Answer{State: Hashed, Digest: Digest{Next: next}}
+		if step, _ := r.Judge([]Answer{answer, answer}); step != Continue || r.Position != want {
+			t.Errorf("after %x it goes on at %x, want %x", next, r.Position, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package compare
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -55,6 +56,8 @@ type Round struct {
 	Position string
 	// Began is 0 if another leader began the round.
 	Began wire.Instant
+	// Revision is the shard's at the first part. Later history is left to the next round.
+	Revision kv.Revision
 	// Parts counts those that are done.
 	Parts int
 	// Missed has the nodes that left out a part. Disputed has those that took part in one without
@@ -155,11 +158,19 @@ func (r *Round) advance(answers []Answer) Step {
 			r.Differ = with(r.Differ, a.Node)
 		}
 	}
-	r.Position, r.suspects, r.refusals, r.disputes = answers[0].Digest.Next, nil, 0, 0
+	r.Position, r.suspects, r.refusals, r.disputes = r.skipNewHistory(answers[0].Digest.Next), nil, 0, 0
 	if r.Parts++; r.Position == "" {
 		return End
 	}
 	return Continue
+}
+
+// skipNewHistory keeps the round from following the history for as long as that grows.
+func (r *Round) skipNewHistory(next string) string {
+	if shard, rev, _, err := keyspace.ParseHistoryKey([]byte(next)); err == nil && rev > r.Revision {
+		return string(keyspace.LeaseIndexSpans(shard).Start)
+	}
+	return next
 }
 
 // with adds a node to a sorted list, which others may share.

@@ -113,8 +113,9 @@ func (m *Machine) State() State { return m.state }
 // Member returns the node's membership, nil before Open.
 func (m *Machine) Member() *member.Member { return m.member }
 
-// StepInterval is the longest time between two calls of Next.
-const StepInterval = 100 * time.Millisecond
+// StepInterval is the longest time between two calls of Next. SettledStepInterval is that for a
+// member that knows its role and a leader, and is not leaving.
+const StepInterval, SettledStepInterval = 100 * time.Millisecond, 500 * time.Millisecond
 
 // Next returns the next step. Call it after each other input too. Before Open, st is zero.
 func (m *Machine) Next(now wire.Instant, st Status) Step {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -26,7 +27,8 @@ type Haste uint8
 const (
 	// Routine rounds repeat one that has found nothing.
 	Routine Haste = iota
-	// Prompt rounds follow an election, the start of a replica, or a difference.
+	// Prompt rounds follow an election, the start of a replica, or a difference. A routine round
+	// becomes one after routineMax, since writes or other shards may keep it from ending.
 	Prompt
 	// Urgent rounds are those for which an operator or a rebuild waits.
 	Urgent
@@ -52,6 +54,8 @@ type comparingTerm struct {
 	last compare.Round
 }
 
+const routineMax = wire.Instant(24 * time.Hour)
+
 // urgentFor is how long a round stays urgent after an operator has asked about it.
 const urgentFor = 5 * timing.Commit
 
@@ -70,7 +74,8 @@ func (c *Comparison) Haste(now wire.Instant) Haste {
 	switch t := &c.term; {
 	case t.verifies || now < t.urgentUntil:
 		return Urgent
-	case t.last.Began < max(t.wantedAt, 1) || c.HasSuspects() || len(c.Disputed()) > 0:
+	case t.last.Began < max(t.wantedAt, 1) || c.HasSuspects() || len(c.Disputed()) > 0,
+		c.round.Began != 0 && now-c.round.Began > routineMax:
 		return Prompt
 	}
 	return Routine
@@ -82,6 +87,7 @@ func (c *Comparison) Ask(now wire.Instant, out *Output) {
 	if c.round.Position == "" && c.round.Began == 0 {
 		c.round.Began = now
 	}
+	c.round.Revision = cmp.Or(c.round.Revision, c.state.applied.Revision)
 	t := &c.term
 	t.askedAt, t.pause = max(now, t.askedAt+1), 0
 	t.answers = []compare.Answer{{Node: c.cfg.Node, Replica: c.id}}

@@ -160,7 +160,7 @@ func TestSlots(t *testing.T) {
 }
 
 // TestStreamsHoldSlots: a stream is counted until it ends, and its messages until its handler
-// takes them.
+// asks for the next.
 func TestStreamsHoldSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		space := &fakeLimit{most: 100, ended: map[codes.Code]int{}}
@@ -175,8 +175,9 @@ func TestStreamsHoldSlots(t *testing.T) {
 		r.headers(1, false, chatFields)
 		r.must(r.WriteData(1, false, hello))
 		synctest.Wait()
-		space.check(t, 1, nil)
-		space.most = 2
+		handled := 64 + len(hello) - 5 // the handler waits to send its answer
+		space.check(t, 1+handled, nil)
+		space.most = 2 + handled
 		r.headers(3, false, chatFields)
 		r.headers(5, false, chatFields)
 		if _, trailers := r.answer(5); !slices.Contains(trailers, "grpc-message: full") {
@@ -355,24 +356,28 @@ func TestResponsesAreCharged(t *testing.T) {
 }
 
 func TestDecompressedBytesAreReserved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		limit := &fakeLimit{most: 50_000, ended: map[codes.Code]int{}}
-		_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
-		r := rawFrames(t, dial())
-		r.greet()
-		encoding := hpack.HeaderField{Name: "grpc-encoding", Value: "gzip"}
-		for i, size := range []int{10_000, 100_000} {
-			packed := bytes.NewBuffer([]byte{1, 0, 0, 0, 0})
-			z := gzip.NewWriter(packed)
-			_, _ = z.Write(message(wrapperspb.Bytes(make([]byte, size)))[5:])
-			r.must(z.Close())
-			binary.BigEndian.PutUint32(packed.Bytes()[1:], uint32(packed.Len()-5))
-			id := uint32(2*i + 1)
-			r.headers(id, false, append(slices.Clone(callFields), encoding))
-			r.must(r.WriteData(id, true, packed.Bytes()))
-			_, _ = r.answer(id)
-		}
-		synctest.Wait()
-		limit.check(t, 0, map[codes.Code]int{codes.OK: 1, codes.ResourceExhausted: 1})
-	})
+	for refusal, fields := range map[codes.Code][]hpack.HeaderField{
+		codes.ResourceExhausted: callFields, codes.Unknown: chatFields, // which is reset
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			limit := &fakeLimit{most: 50_000, ended: map[codes.Code]int{}}
+			_, dial := servePipes(t, &echo{}, grpcserver.Options{Admitter: limit})
+			r := rawFrames(t, dial())
+			r.greet()
+			go func() { _, _ = io.Copy(io.Discard, r.conn) }()
+			encoding := hpack.HeaderField{Name: "grpc-encoding", Value: "gzip"}
+			for i, size := range []int{10_000, 100_000} {
+				packed := bytes.NewBuffer([]byte{1, 0, 0, 0, 0})
+				z := gzip.NewWriter(packed)
+				_, _ = z.Write(message(wrapperspb.Bytes(make([]byte, size)))[5:])
+				r.must(z.Close())
+				binary.BigEndian.PutUint32(packed.Bytes()[1:], uint32(packed.Len()-5))
+				id := uint32(2*i + 1)
+				r.headers(id, false, append(slices.Clone(fields), encoding))
+				r.must(r.WriteData(id, true, packed.Bytes()))
+				synctest.Wait()
+			}
+			limit.check(t, 0, map[codes.Code]int{codes.OK: 1, refusal: 1})
+		})
+	}
 }

@@ -31,7 +31,7 @@ func TestQueuedRequestsAreBounded(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		const waiting = 60*3000 - 1 // the handler has taken one
+		const waiting = 60 * 3000
 		limit.check(t, 2*(1+64*waiting), map[codes.Code]int{codes.Canceled: 1})
 		r.must(r.conn.Close())
 		synctest.Wait()

@@ -201,7 +201,7 @@ func (c *conn) read() (frameKind, []byte, error) {
 	}
 }
 
-// keepAlive sends an empty frame whenever nothing was written for Timing.Idle, and reports
+// keepAlive sends an empty frame after each whole Timing.Idle without a write, and reports
 // the progress of long frames, until the connection fails.
 func (c *conn) keepAlive() {
 	idle, beat := newFrame(frameIdle, ""), sched.Beat(c.timing.Idle)
@@ -221,7 +221,6 @@ func (c *conn) keepAlive() {
 		select {
 		case c.writeLock <- struct{}{}:
 			_ = c.writeLocked(idle) // a failure closes done
-			c.wroteRecently.Store(false)
 			<-c.writeLock
 		default: // someone is writing
 		}

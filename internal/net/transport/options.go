@@ -105,8 +105,8 @@ type Limits struct {
 
 // Timing holds timeouts and retry intervals.
 type Timing struct {
-	// Idle is the time without a write after which each end of a connection sends an
-	// empty frame. Default 500 ms.
+	// Each end of a connection sends an empty frame after a whole period of Idle without a write.
+	// So it is silent for twice that at most. Default 500 ms.
 	Idle time.Duration
 	// Dead is how long a peer may send nothing, or read nothing, before its connection
 	// is closed. Default 2.5 s.

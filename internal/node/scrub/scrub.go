@@ -3,6 +3,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -70,10 +71,10 @@ type Scrubber struct {
 	wake func()
 }
 
-// knownFile has the size and time of a file, and when it was last read. That is zero for never.
+// knownFile has the size and time of a file, and when it was last read or else first seen.
 type knownFile struct {
-	stamp  stamp
-	readAt time.Time
+	stamp    stamp
+	queuedAt time.Time
 	// written is its engine.File.Bytes.
 	written int64
 }
@@ -162,12 +163,12 @@ func (s *Scrubber) round(ctx context.Context, all bool) {
 
 // choose returns the files that a round reads. They include those that were found damaged.
 func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
-	// Files that were never read come first, in any order, so that restarts starve none.
+	// Files of one age come in any order, so that restarts starve none. New ones come last: writes
+	// may make more of them than the rounds can read.
 	rand.Shuffle(len(files), func(i, j int) { files[i], files[j] = files[j], files[i] })
 	before, now := s.known, time.Now()
-	slices.SortStableFunc(files, func(a, b engine.File) int {
-		return before[a.Path].readAt.Compare(before[b.Path].readAt)
-	})
+	queuedAt := func(f engine.File) time.Time { return cmp.Or(before[f.Path].queuedAt, now) }
+	slices.SortStableFunc(files, func(a, b engine.File) int { return queuedAt(a).Compare(queuedAt(b)) })
 	if s.known = map[string]knownFile{}; !all {
 		s.credit = min(s.credit, 0) + s.Rate()*int64(s.Interval/time.Second)
 	}
@@ -176,7 +177,7 @@ func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
 	}
 	return slices.DeleteFunc(files, func(file engine.File) bool {
 		old, isKnown := before[file.Path]
-		next := knownFile{s.stampOf(file.Path), now, file.Bytes}
+		next, waits := knownFile{s.stampOf(file.Path), now, file.Bytes}, false
 		switch {
 		case all, next.stamp == stamp{}, s.isDamaged(file.Path):
 		case isKnown && next.isTamperedSince(old):
@@ -184,10 +185,10 @@ func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
 		case s.credit > 0:
 			s.credit -= file.Bytes
 		default:
-			next.readAt = old.readAt
+			next.queuedAt, waits = queuedAt(file), true
 		}
 		s.known[file.Path] = next
-		return !next.readAt.Equal(now)
+		return waits
 	})
 }
 

@@ -171,3 +171,27 @@ func TestGrowingFileIsReadInTurn(t *testing.T) {
 		})
 	}
 }
+
+func TestNewFilesDoNotStarveOldOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &store{t: t, Scrubber: &Scrubber{
+			FS: vfs.NewMem(), Rate: func() int64 { return 64 << 10 }, Interval: interval,
+		}}
+		reads := 0
+		for round := range 40 {
+			var files []engine.File
+			for _, path := range []string{"old", fmt.Sprint("a", round), fmt.Sprint("b", round)} {
+				if files = append(files, engine.File{Path: path, Bytes: 1 << 20}); round == 0 || path != "old" {
+					s.write(path, make([]byte, 1<<20))
+				}
+			}
+			if chosen := s.choose(files, false); len(chosen) > 0 && chosen[0].Path == "old" {
+				reads++
+			}
+			<-time.After(interval)
+		}
+		if reads < 39 {
+			t.Errorf("the old file is read first in %d rounds of 40", reads)
+		}
+	})
+}
