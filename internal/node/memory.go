@@ -26,6 +26,7 @@ const (
 	memtableBytesMax  = 16 << 20
 	memtableBytesMin  = 1 << 20
 	unflushedBytesMax = 192 << 20
+	changesBytesMax   = 32 << 20
 	recentBytesUsual  = 64 << 20
 	recentBytesMax    = 256 << 20 // the collector scans these caches
 
@@ -33,6 +34,7 @@ const (
 	memtableDivisor = 60 // four of them and the cache are below a fifth, too
 	logDivisor      = 16
 	recentDivisor   = 12
+	changesDivisor  = 24
 
 	longRangeDivisor = 2
 	answerDivisor    = 8
@@ -111,6 +113,7 @@ func (c *Config) recentBytes() int {
 // which then take a twelfth of the memory.
 func (c *Config) replicaBounds() replica.Bounds {
 	b := replica.BoundsFor(c.Limits.RequestBytesMax)
+	b.Cache.ChangesBytesMax = int(shareOf(c.MemoryBytes, changesDivisor, changesBytesMax))
 	b.EventBytesMax = int(shareOf(c.MemoryBytes, 12*16, int64(b.EventBytesMax)))
 	return b
 }

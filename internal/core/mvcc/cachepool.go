@@ -26,6 +26,8 @@ type CachePool struct {
 	// written is here because it outlives the replicas.
 	written Written
 	use     pace.CacheUse
+	// changesBytes is the part of ChangesBytesMax for each replica, 0 for no bound.
+	changesBytes int
 }
 
 // TakeUse returns the work of the reads since the last call.
@@ -63,6 +65,8 @@ type CacheBounds struct {
 	// RangeBytesMax is the approximate size of the caches for whole ranges, beside
 	// BytesMax; 0 disables them.
 	RangeBytesMax int
+	// ChangesBytesMax, unless 0, is for the creations and deletions that the counts remember.
+	ChangesBytesMax int
 }
 
 const (
@@ -93,6 +97,11 @@ func (p *CachePool) Limit(bytesMax int) {
 		p.bounds.RangeBytesMax = max(bytesMax, 1)
 	}
 	p.evictRanges(0)
+}
+
+// Divide tells the pool how many replicas share ChangesBytesMax. One gets a quarter at most.
+func (p *CachePool) Divide(replicas int) {
+	p.changesBytes = p.bounds.ChangesBytesMax / max(replicas, 4)
 }
 
 // valueBytesMax returns the length of the longest value that is cached with a single key.

@@ -119,21 +119,34 @@ func countBlocks(
 func (l *layers) countBlock(
 	counts *rangestat.Index, uncut kv.Range, keysMax int,
 ) (seen int, err error) {
-	start, live := uncut.Start, int64(0)
+	start, live, before := uncut.Start, int64(0), []byte(nil)
 	for v, err := range l.scan(uncut, false) {
 		if err != nil {
 			return seen, err
 		}
 		if live == counts.BlockKeys() || seen >= keysMax {
-			if !counts.Cut(start, v.key, live) || seen >= keysMax {
+			border := borderBetween(before, v.key)
+			if !counts.Cut(start, border, live) || seen >= keysMax {
 				return seen, nil
 			}
-			start, live = bytes.Clone(v.key), 0
+			start, live = bytes.Clone(border), 0
 		}
+		before = append(before[:0], v.key[:min(len(v.key), borderBytes)]...)
 		if seen += cost.Scan(len(v.key)); !v.Tombstone {
 			live++
 		}
 	}
 	counts.Cut(start, nil, live)
 	return seen, nil
+}
+
+// borderBytes is the length to which the border of a block is cut, if that tells the keys apart.
+const borderBytes = 256
+
+// borderBetween returns key, or its start if that is above the start of the key before.
+func borderBetween(before, key []byte) []byte {
+	if len(key) > borderBytes && len(before) > 0 && !bytes.HasPrefix(key, before) {
+		return key[:borderBytes]
+	}
+	return key
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/rangestat"
@@ -175,5 +176,35 @@ func (l *leader) tryAtClosed(req *kv.RangeRequest, parts int) {
 			l.t.Fatalf("%s: %v\ngot  %s\nwant %s", show(req), err, show(got), show(want))
 		}
 		return
+	}
+}
+
+func TestLongKeysAreCountedByShortBorders(t *testing.T) {
+	e, long := memory.New(), strings.Repeat("x", 2*borderBytes)
+	keys := []string{"a" + long, "b", "b" + long, "b" + long + "y", "c" + long, "d" + long}
+	b := e.NewBatch()
+	for i, key := range keys {
+		w := Write{Key: []byte(key), Create: kv.Revision(i + 2), Version: 1}
+		if err := Apply(b, nil, 1, w.Create, []Write{w}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := startedAt(10)
+	err := b.Commit()
+	if err == nil {
+		_, err = countBlocks(e, d.counts, newest, 1000)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, key := range keys {
+		req := kv.RangeRequest{Range: kv.Range{Start: []byte(key)}, CountOnly: true}
+		got, err := View{Reader: e, Derived: d, Current: 10}.Range(req)
+		if err != nil || got.Count != int64(len(keys)-i) {
+			t.Errorf("from key %d on it counts %d, %v", i, got.Count, err)
+		}
+	}
+	if within, _, _ := d.counts.Count(kv.Range{Start: []byte("c")}, 10); len(within.Start) != borderBytes {
+		t.Errorf("a border has %d bytes", len(within.Start))
 	}
 }

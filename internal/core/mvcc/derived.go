@@ -59,6 +59,9 @@ func (d *Derived) Applied(rev kv.Revision, writes []Write) {
 			d.counts.Deleted(w.Key, rev)
 		}
 	}
+	if most := d.points.pool.changesBytes; most > 0 && d.counts != nil {
+		d.counts.LimitChanges(most)
+	}
 }
 
 // Committed records that the engine has all writes up to and including through.

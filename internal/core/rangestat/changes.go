@@ -14,6 +14,8 @@ const (
 	runsMax = 128
 	// runBytesMax is the approximate size of the keys of a run.
 	runBytesMax = 64 << 10
+	// changeBytes is the memory of a change beside its key.
+	changeBytes = 28
 )
 
 // changes has the last creations and deletions, in runs. If all changes of a run are
@@ -25,6 +27,8 @@ type changes struct {
 	runs []*run
 	// through is the highest revision of the forgotten changes.
 	through kv.Revision
+	// bytes is about the memory of all runs.
+	bytes int
 }
 
 // run has some changes. lowest and highest are their revisions.
@@ -66,23 +70,36 @@ func (c *changes) add(key []byte, rev kv.Revision, by int64) {
 	r.changes = append(r.changes, change{
 		rev: rev, from: uint32(from), to: uint32(len(r.keys)), by: int8(by),
 	})
-	r.sums = nil
+	r.sums, c.bytes = nil, c.bytes+len(key)+changeBytes
 }
 
 // push begins a new run, and forgets the oldest one if there are too many.
 func (c *changes) push(r *run) {
 	if len(c.runs) == c.runsMax {
-		c.through = max(c.through, c.runs[0].highest)
-		c.runs = slices.Delete(c.runs, 0, 1)
+		c.forgetOldest()
 	}
-	c.runs = append(c.runs, r)
+	c.runs, c.bytes = append(c.runs, r), c.bytes+r.bytes()
+}
+
+func (c *changes) forgetOldest() {
+	c.through, c.bytes = max(c.through, c.runs[0].highest), c.bytes-c.runs[0].bytes()
+	c.runs = slices.Delete(c.runs, 0, 1)
+}
+
+func (r *run) bytes() int { return len(r.keys) + len(r.changes)*changeBytes }
+
+// LimitChanges forgets the oldest creations and deletions, until the others take about bytesMax.
+func (x *Index) LimitChanges(bytesMax int) {
+	for c := &x.recent; c.bytes > bytesMax && len(c.runs) > 1; {
+		c.forgetOldest()
+	}
 }
 
 // join takes over the changes of other keys, and forgets the oldest of all if there are too many.
 func (c *changes) join(other *changes) {
 	runs := append(c.runs, other.runs...)
 	slices.SortStableFunc(runs, func(a, b *run) int { return cmp.Compare(a.highest, b.highest) })
-	c.runs, c.through = nil, max(c.through, other.through)
+	c.runs, c.bytes, c.through = nil, 0, max(c.through, other.through)
 	for _, r := range runs {
 		c.push(r)
 	}

@@ -160,6 +160,7 @@ func (rs *Replicas) limitRecent() {
 	}
 	own = max(own, 1)
 	rs.cache.Limit(rs.cfg.Bounds.Cache.BytesMax * own / max(own, rs.copies[rs.cfg.Node]))
+	rs.cache.Divide(rs.copies[rs.cfg.Node])
 }
 
 // countReplicas is called after their number has changed. It finds out whether the worker is
