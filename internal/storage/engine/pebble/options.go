@@ -47,6 +47,8 @@ const (
 	// ledger.
 	tableBytesMin = 2 << 20
 	tableBytesMax = 64 << 20
+	// Each round of the scrubber reads the manifest whole. Pebble would let it grow to 128 MiB.
+	manifestsAMemtable = 16
 	// deleteRangeDelay is how long the space of a removed shard may wait in
 	// a memtable.
 	deleteRangeDelay = 10 * time.Second
@@ -61,6 +63,7 @@ func pebbleOptions(opts Options, ev *events, r *reclaimer, s *scheduler) *pebble
 		CacheSize:                   opts.CacheBytes + int64(memtablesUsual*opts.MemtableBytes),
 		MemTableSize:                opts.MemtableBytes,
 		MemTableStopWritesThreshold: int(stallFactor * opts.UnflushedBytes / opts.MemtableBytes),
+		MaxManifestFileSize:         int64(opts.MemtableBytes / manifestsAMemtable),
 		MaxOpenFiles:                opts.TablesMax,
 		DisableWAL:                  true, // the Raft log is the write-ahead log
 		BytesPerSync:                syncBytes,

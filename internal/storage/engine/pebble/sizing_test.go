@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -52,4 +53,21 @@ func TestSmallStoreFlushesEarly(t *testing.T) {
 			t.Errorf("%d flushes, want 6, and a memtable of %d bytes", m.Flush.Count, m.MemTable.Size)
 		}
 	})
+}
+
+func TestManifestStaysShort(t *testing.T) {
+	const memtable = 64 << 10
+	files := vfs.NewMem()
+	e := mustOpen(t, Options{FS: files, MemtableBytes: memtable})
+	for range 200 {
+		fill(t, e, 1, 32, []byte("v"))
+		noError(t, e.Flush())
+	}
+	noError(t, e.Close())
+	desc, err := pebble.Peek(e.dir, files)
+	noError(t, err)
+	data, err := readFile(files, desc.ManifestFilename)
+	if noError(t, err); len(data) > 2*memtable/manifestsAMemtable {
+		t.Errorf("the manifest has %d bytes", len(data))
+	}
 }
