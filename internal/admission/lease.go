@@ -46,12 +46,12 @@ func unsized[T any](
 	return resp, err
 }
 
-// A shard makes a list of up to pageBytes at once, and only one at a time. longListBytes is more than
-// a store would list.
+// A shard makes a list of up to pageBytes at once, and only one at a time. longListBytes is more
+// than a store would list.
 const pageBytes, longListBytes = 1 << 20, 256 << 20
 
-// ListKeys calls list with a bound for the keys of a lease. If that returns kv.ErrTooLarge, it waits
-// for the memory of the longest list that the node allows, and calls it again.
+// ListKeys calls list with a bound for the keys of a lease. If that returns kv.ErrTooLarge, it
+// waits for the memory of the longest list that the node allows, and calls it again.
 func (l *Ledger) ListKeys(ctx context.Context, list func(bytesMax int) error) error {
 	if err := list(pageBytes); !errors.Is(err, kv.ErrTooLarge) {
 		return err

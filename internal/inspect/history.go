@@ -182,7 +182,8 @@ func (h *historyJob) report(ctx context.Context) (*kvjson.History, error) {
 			}
 			for _, pair := range resp.KVs {
 				out.Value, out.ValueBase64 = kvjson.Split(pair.Value)
-				out.Version, out.Lease, size = pair.Version, pair.Lease, size+escapedBytes(pair.Value)
+				out.Version, out.Lease = pair.Version, pair.Lease
+				size += escapedBytes(pair.Value)
 			}
 		}
 		r.Changes = append(r.Changes, out)
@@ -190,7 +191,7 @@ func (h *historyJob) report(ctx context.Context) (*kvjson.History, error) {
 	return r, nil
 }
 
-// escapedBytes returns at least about the length of a value in JSON, where a control character
+// escapedBytes returns about the length of a value in JSON, where a control character
 // takes six bytes.
 func escapedBytes(value []byte) int {
 	size := len(value)

@@ -119,7 +119,8 @@ func newClientServer(
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),
 		http: httpapi.NewServer(own, logger), backend: behind, users: users,
 	}
-	s.http.ConnState, s.http.ConnContext = s.last.connState, countHeaders(ledger, c.GRPC.ConnContext)
+	s.http.ConnState = s.last.connState
+	s.http.ConnContext = countHeaders(ledger, c.GRPC.ConnContext)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var err error
 	// The gateway itself uses the node only for health checks, which need no

@@ -173,7 +173,9 @@ func TestLongAnswersWaitForMemory(t *testing.T) {
 		"the keys of a lease": func() (any, error) {
 			return leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1, Keys: true})
 		},
-		"all leases": func() (any, error) { return leases.LeaseLeases(ctx, &pb.LeaseLeasesRequest{}) },
+		"all leases": func() (any, error) {
+			return leases.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+		},
 		"a history": func() (any, error) {
 			resp, err := http.DefaultClient.Do(history)
 			if err != nil {

@@ -244,7 +244,8 @@ func (s endless) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespon
 // TestServerBounds: a client with a slow or too large header is disconnected; the
 // longest key is accepted.
 func TestServerBounds(t *testing.T) {
-	server := httpapi.NewServer(httpapi.New(kvfake.New(), httpapi.Options{}), slog.New(slog.DiscardHandler))
+	handler := httpapi.New(kvfake.New(), httpapi.Options{})
+	server := httpapi.NewServer(handler, slog.New(slog.DiscardHandler))
 	for name, bound := range map[string]time.Duration{
 		"read header": server.ReadHeaderTimeout, "read": server.ReadTimeout,
 	} {

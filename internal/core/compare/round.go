@@ -158,7 +158,8 @@ func (r *Round) advance(answers []Answer) Step {
 			r.Differ = with(r.Differ, a.Node)
 		}
 	}
-	r.Position, r.suspects, r.refusals, r.disputes = r.skipNewHistory(answers[0].Digest.Next), nil, 0, 0
+	r.Position = r.skipNewHistory(answers[0].Digest.Next)
+	r.suspects, r.refusals, r.disputes = nil, 0, 0
 	if r.Parts++; r.Position == "" {
 		return End
 	}
@@ -167,7 +168,8 @@ func (r *Round) advance(answers []Answer) Step {
 
 // skipNewHistory keeps the round from following the history for as long as that grows.
 func (r *Round) skipNewHistory(next string) string {
-	if shard, rev, _, err := keyspace.ParseHistoryKey([]byte(next)); err == nil && rev > r.Revision {
+	shard, rev, _, err := keyspace.ParseHistoryKey([]byte(next))
+	if err == nil && rev > r.Revision {
 		return string(keyspace.LeaseIndexSpans(shard).Start)
 	}
 	return next

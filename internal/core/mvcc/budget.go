@@ -56,7 +56,8 @@ func (b *budget) spend(size int) error { return b.take(b.costOf(size)) }
 func (b *budget) take(bytes int) error {
 	if b.spent += bytes; b.most > 0 && b.spent > b.most {
 		return fmt.Errorf("%w: what it returns, deletes or keeps takes over %d bytes; read with a "+
-			"limit, and delete a range by a request of its own that does not return what it deletes",
+			"limit, and delete a range by a request of its own that does not return what "+
+			"it deletes",
 			kv.ErrTooLarge, b.most)
 	}
 	return nil

@@ -204,7 +204,8 @@ func TestLongKeysAreCountedByShortBorders(t *testing.T) {
 			t.Errorf("from key %d on it counts %d, %v", i, got.Count, err)
 		}
 	}
-	if within, _, _ := d.counts.Count(kv.Range{Start: []byte("c")}, 10); len(within.Start) != borderBytes {
+	within, _, _ := d.counts.Count(kv.Range{Start: []byte("c")}, 10)
+	if len(within.Start) != borderBytes {
 		t.Errorf("a border has %d bytes", len(within.Start))
 	}
 }

@@ -38,7 +38,8 @@ func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, 
 	ask := &keysRequest{
 		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
 		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next, revokes: req.GrantID != 0,
-		passesClears: !req.Next, bytesMax: mvcc.LowerBound(l.cfg.Bounds.AnswerBytesMax, req.BytesMax),
+		passesClears: !req.Next,
+		bytesMax:     mvcc.LowerBound(l.cfg.Bounds.AnswerBytesMax, req.BytesMax),
 	}
 	if ask.revokes && l.queue.revisions.IsSelfSequenced() {
 		state, _ := l.states.get(req.ID)

@@ -23,7 +23,9 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 	case c.lease == nil && c.req.LeaseKeys && len(resp.Shards) > 0:
 		c.lease, c.leaseBytes = resp, 0
 		for _, shard := range resp.Shards {
-			ask := &wire.Lease{Op: wire.LeaseKeys, ID: c.req.Lease.ID, BytesMax: c.req.Lease.BytesMax}
+			ask := &wire.Lease{
+				Op: wire.LeaseKeys, ID: c.req.Lease.ID, BytesMax: c.req.Lease.BytesMax,
+			}
 			if s := cs.rpc.Shard(shard); s != nil {
 				ask.Splits = s.Splits
 			}

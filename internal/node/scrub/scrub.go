@@ -168,7 +168,9 @@ func (s *Scrubber) choose(files []engine.File, all bool) []engine.File {
 	rand.Shuffle(len(files), func(i, j int) { files[i], files[j] = files[j], files[i] })
 	before, now := s.known, time.Now()
 	queuedAt := func(f engine.File) time.Time { return cmp.Or(before[f.Path].queuedAt, now) }
-	slices.SortStableFunc(files, func(a, b engine.File) int { return queuedAt(a).Compare(queuedAt(b)) })
+	slices.SortStableFunc(files, func(a, b engine.File) int {
+		return queuedAt(a).Compare(queuedAt(b))
+	})
 	if s.known = map[string]knownFile{}; !all {
 		s.credit = min(s.credit, 0) + s.Rate()*int64(s.Interval/time.Second)
 	}

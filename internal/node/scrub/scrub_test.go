@@ -181,7 +181,8 @@ func TestNewFilesDoNotStarveOldOnes(t *testing.T) {
 		for round := range 40 {
 			var files []engine.File
 			for _, path := range []string{"old", fmt.Sprint("a", round), fmt.Sprint("b", round)} {
-				if files = append(files, engine.File{Path: path, Bytes: 1 << 20}); round == 0 || path != "old" {
+				files = append(files, engine.File{Path: path, Bytes: 1 << 20})
+				if round == 0 || path != "old" {
 					s.write(path, make([]byte, 1<<20))
 				}
 			}

@@ -50,7 +50,7 @@ func TestSmallStoreFlushesEarly(t *testing.T) {
 			}
 		}
 		if m := e.db.Metrics(); m.Flush.Count != 6 || m.MemTable.Size > memtable/4 {
-			t.Errorf("%d flushes, want 6, and a memtable of %d bytes", m.Flush.Count, m.MemTable.Size)
+			t.Errorf("%d flushes, want 6; the memtable has %d", m.Flush.Count, m.MemTable.Size)
 		}
 	})
 }
