@@ -44,7 +44,7 @@ func mayRefuse(op *Op, moving bool) bool {
 	}
 	return errors.Is(op.Err, kv.ErrFutureRevision) || errors.Is(op.Err, kv.ErrCompacted) ||
 		errors.Is(op.Err, kv.ErrLeaseNotFound) || errors.Is(op.Err, kv.ErrKeyNotFound) ||
-		errors.Is(op.Err, kv.ErrNoSpace) ||
+		errors.Is(op.Err, kv.ErrNoSpace) || op.exceedsOwnBound() ||
 		moving && op.Txn == nil && op.Range == nil && errors.Is(op.Err, kv.ErrUncertain)
 }
 

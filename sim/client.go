@@ -83,6 +83,9 @@ func (cl *client) next() {
 		op = cl.task.draw(cl)
 	}
 	op.ID, op.Client, op.Node = c.nextOp(), cl.id, cl.node
+	if _, any := cl.task.(anything); any && op.Txn != nil && op.Again == 0 && op.ID%16 == 5 {
+		op.Txn.BytesMax = 80 // about two keys
+	}
 	c.name(op)
 	c.ask(n, op)
 }

@@ -15,11 +15,11 @@ var reasons = []error{
 }
 
 // checkReason checks that an operation failed for a possible reason. No request is
-// malformed or too large, too many are pending only after a fault, and the outcome of a
-// read is never uncertain, unless the answer was lost on its way to the client.
+// malformed, or too large but for its own bound. Too many are pending only after a fault, and the
+// outcome of a read is never uncertain, unless the answer was lost on its way to the client.
 func (c *tenant) checkReason(op *Op) {
 	switch {
-	case op.Err == nil, op.Err == errGaveUp, op.Err == errConnection:
+	case op.Err == nil, op.Err == errGaveUp, op.Err == errConnection, op.exceedsOwnBound():
 		return
 	case errors.Is(op.Err, kv.ErrLeaseExists) && c.cfg.Recover: // its clients use IDs again
 		return
@@ -39,6 +39,10 @@ func (c *tenant) checkReason(op *Op) {
 		}
 	}
 	c.failf("an error without a reason: %v", op)
+}
+
+func (o *Op) exceedsOwnBound() bool {
+	return o.Txn != nil && o.Txn.BytesMax > 0 && errors.Is(o.Err, kv.ErrTooLarge)
 }
 
 // changes reports whether an operation may have effects that a retry would repeat.

@@ -170,7 +170,7 @@ func (l *Ledger) awaitInTime(ctx context.Context, r Resource, n int64) (*Hold, e
 	wait := waitBudget(ctx, ListWaitTimeouts*l.cfg.RequestTimeout)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	if r != Transactions { // which never need more than there is
+	if r.isMemory() && r != Transactions { // which never need more than there is
 		n = min(n, l.Size(r)/2)
 	}
 	return l.Await(ctx, r, n)

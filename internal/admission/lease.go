@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -18,16 +19,26 @@ const (
 func (l *Ledger) Lease(
 	ctx context.Context, s kv.Store, id kv.LeaseID, withKeys bool,
 ) (kv.Lease, error) {
-	read := func() (kv.Lease, error) { return s.LeaseTimeToLive(ctx, id, withKeys) }
 	if !withKeys {
-		return read()
+		return s.LeaseTimeToLive(ctx, id, false)
 	}
-	return unsized(ctx, l, read, func(lease kv.Lease) (bytes int64) {
-		for _, key := range lease.Keys {
-			bytes += keyCopies*int64(len(key)) + keyMemory
+	read := func() (kv.Lease, error) {
+		lease, err := s.LeaseTimeToLive(ctx, id, true)
+		if keysMemory(lease) > l.Size(LongAnswers) {
+			return kv.Lease{}, kv.Because(kv.ErrTooLarge,
+				"lease %d has %d keys, more than this node has memory to send", int64(id),
+				len(lease.Keys))
 		}
-		return bytes
-	})
+		return lease, err
+	}
+	return unsized(ctx, l, read, keysMemory)
+}
+
+func keysMemory(lease kv.Lease) (bytes int64) {
+	for _, key := range lease.Keys {
+		bytes += keyCopies*int64(len(key)) + keyMemory
+	}
+	return bytes
 }
 
 // Leases is Lease for the list of all.
@@ -46,21 +57,20 @@ func unsized[T any](
 	return resp, err
 }
 
-// A shard makes a list of up to pageBytes at once, and only one at a time. longListBytes is more
-// than a store would list.
-const pageBytes, longListBytes = 1 << 20, 256 << 20
+// A shard makes a list of up to pageBytes at once, and only one at a time.
+const pageBytes = 1 << 20
 
 // ListKeys calls list with a bound for the keys of a lease. If that returns kv.ErrTooLarge, it
-// waits for the memory of the longest list that the node allows, and calls it again.
+// waits for its turn, and calls it with the store's own bound. Renewals depend on it, so it waits
+// for nothing that a slow reader can hold.
 func (l *Ledger) ListKeys(ctx context.Context, list func(bytesMax int) error) error {
 	if err := list(pageBytes); !errors.Is(err, kv.ErrTooLarge) {
 		return err
 	}
-	bytesMax := min(l.Size(LongAnswers)/keyCopies, longListBytes)
-	held, err := l.awaitInTime(ctx, LongAnswers, 2*bytesMax)
+	turn, err := l.awaitInTime(ctx, LongLists, 1)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
-	return list(int(bytesMax))
+	defer turn.Release()
+	return list(math.MaxInt32)
 }

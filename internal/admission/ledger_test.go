@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -177,19 +178,24 @@ func TestTxnAsksForItsMemory(t *testing.T) {
 	})
 }
 
-func TestLongListOfKeysWaitsForItsMemory(t *testing.T) {
+// A long list waits for another, but not for the memory that slow readers hold.
+func TestLongListsOfKeysTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := sized(LongAnswers, 40<<20)
-		others, _ := l.Take(t.Context(), LongAnswers, 30<<20)
-		time.AfterFunc(time.Second, others.Release)
+		l.Open(t.Context(), LongAnswers).Set(40 << 20)
+		other, _ := l.Take(t.Context(), LongLists, 1)
+		time.AfterFunc(time.Second, other.Release)
 		began, bounds := time.Now(), map[int]time.Duration{}
 		err := l.ListKeys(t.Context(), func(bytesMax int) error {
 			bounds[bytesMax] = time.Since(began)
 			return kv.ErrTooLarge
 		})
-		want := map[int]time.Duration{1 << 20: 0, 10 << 20: time.Second}
-		if !errors.Is(err, kv.ErrTooLarge) || !maps.Equal(bounds, want) || l.IsBusy() {
+		want := map[int]time.Duration{pageBytes: 0, math.MaxInt32: time.Second}
+		if !errors.Is(err, kv.ErrTooLarge) || !maps.Equal(bounds, want) {
 			t.Errorf("%v after the bounds %v", err, bounds)
+		}
+		if !l.Open(t.Context(), LongLists).Try(1) {
+			t.Error("the turn is not given back")
 		}
 	})
 }

@@ -34,6 +34,7 @@ const (
 	memtableDivisor = 60 // four of them and the cache are below a fifth, too
 	logDivisor      = 16
 	recentDivisor   = 12
+	keptDivisor     = 19 // each takes about five times its size on every replica
 	changesDivisor  = 24
 
 	longRangeDivisor = 2
@@ -113,6 +114,7 @@ func (c *Config) recentBytes() int {
 // which then take a twelfth of the memory.
 func (c *Config) replicaBounds() replica.Bounds {
 	b := replica.BoundsFor(c.Limits.RequestBytesMax)
+	b.KeptBytesMax = int(shareOf(c.MemoryBytes, keptDivisor, int64(b.EffectBytesMax)))
 	b.Cache.ChangesBytesMax = int(shareOf(c.MemoryBytes, changesDivisor, changesBytesMax))
 	b.EventBytesMax = int(shareOf(c.MemoryBytes, 12*16, int64(b.EventBytesMax)))
 	return b

@@ -116,6 +116,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	}
 	r, err := s.doShaped(ctx, shard, call, &shape)
 	for errors.Is(err, kv.ErrTooLarge) && call.Txn.BytesMax > 0 && shape.Grow != nil {
+		admission.AccountOf(ctx).ChargeBytes(-int64(shape.Bytes)) // the next run pays them
 		call.Txn = new(req)
 		if call.Txn.BytesMax, err = shape.Grow(); err == nil {
 			r, err = s.doShaped(ctx, shard, call, &shape)

@@ -201,6 +201,20 @@ func TestLongAnswersWaitForMemory(t *testing.T) {
 	}
 }
 
+// A write that runs again pays its bytes once, or it would be refused for its own first run.
+func TestLongAnswerPaysItsRequestOnce(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{BytesPerSecond: 10_000})
+	ctx, conn := l.dial("root")
+	put := &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 1<<20)}
+	_, err := pb.NewKVClient(conn).Put(ctx, put)
+	l.must(err)
+	ctx, conn = l.dial("ann")
+	put.Value, put.PrevKv = put.Value[:300_000], true
+	_, err = pb.NewKVClient(conn).Put(ctx, put)
+	l.must(err)
+}
+
 // unfinishedHeader returns the frames that begin a connection and a long header.
 func unfinishedHeader() string {
 	var frames strings.Builder

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/admission"
-	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/portmux"
@@ -42,8 +41,8 @@ func countHeaders(
 	const copies = 2 // a line grows by doubling
 	return func(ctx context.Context, conn net.Conn) context.Context {
 		ctx = next(ctx, conn)
-		portmux.OnLongHeader(conn, func() (func(), error) {
-			held, err := ledger.AwaitMessage(ctx, copies*httpapi.HeaderBytesMax)
+		portmux.OnLongHeader(conn, func(bytes int64) (func(), error) {
+			held, err := ledger.AwaitMessage(ctx, copies*bytes)
 			return held.Release, err
 		})
 		return ctx

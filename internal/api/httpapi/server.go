@@ -14,9 +14,9 @@ const (
 	// idleTimeout is longer than the timeouts of all common load balancers, an hour for
 	// Envoy: if they close connections first, no request is sent into a closed one.
 	idleTimeout = time.Hour + time.Minute
-	// HeaderBytesMax leaves room for a path or a query with keys of kv.ShortKeyBytes, which
+	// headerBytesMax leaves room for a path or a query with keys of kv.ShortKeyBytes, which
 	// percent-encoding triples, and of which a range has two.
-	HeaderBytesMax = 512 << 10
+	headerBytesMax = 512 << 10
 	// probeHeaderBytesMax is for a server without the API, where nothing counts long headers.
 	probeHeaderBytesMax = 32 << 10
 )
@@ -37,7 +37,7 @@ func NewServer(handler http.Handler, logger *slog.Logger) *http.Server {
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	if a, ok := handler.(*api); ok {
-		server.MaxHeaderBytes = HeaderBytesMax
+		server.MaxHeaderBytes = headerBytesMax
 		server.RegisterOnShutdown(a.drain)
 	}
 	return server

@@ -9,7 +9,7 @@ import (
 // pairBytes estimates a key's overhead in a response or an effect, beside its bytes.
 const pairBytes = 32
 
-// budget limits the bytes that a request may return, delete and keep: even a small request
+// budget limits the bytes that a request may return and delete: even a small request
 // can name a huge range. most 0 is no limit.
 type budget struct {
 	most, spent int
@@ -55,9 +55,8 @@ func (b *budget) spend(size int) error { return b.take(b.costOf(size)) }
 // take is spend for bytes that include the overhead of their keys.
 func (b *budget) take(bytes int) error {
 	if b.spent += bytes; b.most > 0 && b.spent > b.most {
-		return fmt.Errorf("%w: what it returns, deletes or keeps takes over %d bytes; read with a "+
-			"limit, and delete a range by a request of its own that does not return what "+
-			"it deletes",
+		return fmt.Errorf("%w: what it returns or deletes takes over %d bytes; read with a limit, "+
+			"and delete a range by a request of its own that does not return what it deletes",
 			kv.ErrTooLarge, b.most)
 	}
 	return nil

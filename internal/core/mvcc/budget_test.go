@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
 
 // A page ends where the response is full, wherever that is in a block of the counts or in a part.
@@ -43,6 +44,33 @@ func TestBudgetRefusesWhatCannotGoOn(t *testing.T) {
 	for i, err := range []error{whole, forTxn, inTxn, firstKey} {
 		if !errors.Is(err, kv.ErrTooLarge) {
 			t.Errorf("%d: %v", i, err)
+		}
+	}
+}
+
+func TestKeptValuesAreBounded(t *testing.T) {
+	e := memory.New()
+	b := e.NewBatch()
+	var keeps []kv.Op
+	for i, key := range []string{"a", "b"} {
+		w := Write{Key: []byte(key), Value: make([]byte, 100), Version: 1}
+		w.Create = kv.Revision(i + 2)
+		if err := Apply(b, nil, 1, w.Create, []Write{w}); err != nil {
+			t.Fatal(err)
+		}
+		keeps = append(keeps, kv.Op{Put: &kv.PutRequest{Key: w.Key, IgnoreValue: true}})
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		ops, keptMax int
+		want         error
+	}{{1, 50, nil}, {2, 199, kv.ErrTooLarge}, {2, 200, nil}} {
+		v := View{Reader: e, Current: 3, BytesMax: 10, KeptMax: c.keptMax}
+		_, err := Evaluate(v, &kv.TxnRequest{Success: keeps[:c.ops]}, Provisional(1))
+		if !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	if resumed {
 		e, v.Progress.txn = v.Progress.txn, nil
 	} else {
-		e = newEvaluator(req, own, LowerBound(v.BytesMax, req.BytesMax))
+		e = newEvaluator(req, own, v.BytesMax)
 	}
 	err := e.advance(v)
 	if errors.Is(err, ErrUnfinished) {
@@ -82,6 +82,10 @@ type evaluator struct {
 	unnumbered bool
 	last       lookupCache
 	buffers    scratch
+	// kept is the size of the values that IgnoreValue has kept. They count against the request's
+	// own bound if it has one.
+	kept        int
+	hasOwnBound bool
 }
 
 // frame is the position of plan in one transaction.
@@ -105,7 +109,8 @@ var evaluators = sync.Pool{New: func() any { return new(evaluator) }}
 
 func newEvaluator(req *kv.TxnRequest, own kv.Revision, bytesMax int) *evaluator {
 	e := evaluators.Get().(*evaluator)
-	e.effect.rev, e.buffers.budget = own, budget{most: bytesMax}
+	e.effect.rev, e.buffers.budget = own, budget{most: LowerBound(bytesMax, req.BytesMax)}
+	e.hasOwnBound = req.BytesMax > 0
 	e.stack = append(e.stack, frame{req: req, resp: &e.response})
 	return e
 }
@@ -285,7 +290,7 @@ func (e *evaluator) put(req *kv.PutRequest, result *kv.Result) error {
 		w.Create, w.Version, w.PrevLease = prev.Create, prev.Count+1, prev.Lease
 	}
 	if req.IgnoreValue {
-		if err := e.budget.spend(len(prev.Value)); err != nil {
+		if err := e.keep(len(prev.Value)); err != nil {
 			return err
 		}
 		w.Value = prev.Value
@@ -305,6 +310,18 @@ func (e *evaluator) put(req *kv.PutRequest, result *kv.Result) error {
 		result.Put.Prev = &old
 	}
 	return e.write(w)
+}
+
+// keep counts a value that the request writes without having sent it. The first may have any size.
+func (e *evaluator) keep(size int) error {
+	if e.kept += size; e.view.KeptMax > 0 && e.kept > max(e.view.KeptMax, size) {
+		return fmt.Errorf("%w: the values that it keeps take over %d bytes; make it in parts",
+			kv.ErrTooLarge, e.view.KeptMax)
+	}
+	if e.hasOwnBound {
+		return e.budget.spend(size)
+	}
+	return nil
 }
 
 func (e *evaluator) delete(req *kv.DeleteRequest, result *kv.Result) error {

@@ -35,6 +35,8 @@ type View struct {
 	// it, it gets kv.ErrTooLarge. In Range, a request with a BytesMax of its own gets a
 	// shorter page instead. 0 is no limit.
 	BytesMax int
+	// KeptMax limits the values that a transaction keeps by IgnoreValue. 0 is no limit.
+	KeptMax int
 	// ClearedMax limits the keys that a transaction with DeletesRange lists. If it
 	// finds more, or too many that are deleted already, it gets ErrManyKeys. 0 is no
 	// limit.

@@ -59,6 +59,8 @@ type Bounds struct {
 	// EffectBytesMax bounds the effect of one transaction in the log. A small request
 	// can delete a large range, and its effect lists every key.
 	EffectBytesMax int
+	// KeptBytesMax bounds the values in it that the request has not sent, 0 for no bound.
+	KeptBytesMax int
 	// ClearedKeysMax bounds the keys in the effect of a deleted range. A range with
 	// more keys is deleted in smaller parts, with other requests served in between.
 	ClearedKeysMax int

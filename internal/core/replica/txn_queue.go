@@ -239,7 +239,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current),
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 		Assigned: max(q.revisions.lastAssigned, 1), Progress: &it.progress,
-		ClearedMax: q.cfg.Bounds.ClearedKeysMax,
+		ClearedMax: q.cfg.Bounds.ClearedKeysMax, KeptMax: q.cfg.Bounds.KeptBytesMax,
 	}
 	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
 }

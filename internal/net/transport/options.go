@@ -109,7 +109,7 @@ type Timing struct {
 	// So it is silent for twice that at most. Default 500 ms.
 	Idle time.Duration
 	// Dead is how long a peer may send nothing, or read nothing, before its connection
-	// is closed. Default 2.5 s.
+	// is closed. Default 3 s.
 	Dead time.Duration
 	// Handshake is the timeout of dialling, and again of the handshake. Default 3 s.
 	Handshake time.Duration
@@ -189,7 +189,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Limits.InboundMax, 256)
 	setDefault(&o.Limits.RelaysMax, 64)
 	setDefault(&o.Timing.Idle, 500*time.Millisecond)
-	setDefault(&o.Timing.Dead, 2500*time.Millisecond)
+	setDefault(&o.Timing.Dead, 3*time.Second)
 	setDefault(&o.Timing.Handshake, TimingFor(nil).Handshake)
 	setDefault(&o.Timing.RetryMin, 50*time.Millisecond)
 	setDefault(&o.Timing.RetryMax, time.Second)
