@@ -192,6 +192,8 @@ const (
 const (
 	pendingDivisor  = 16
 	pendingBytesMin = 4 << 20
+	// revisionDivisor is for all events of a revision, which take about twice what they count.
+	revisionDivisor = 4
 )
 
 // A node reads history for one group of watches for each catchUpBytes of its memory.
@@ -207,6 +209,7 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 	bounds := watch.DefaultBounds()
 	bounds.AllBytesMax = int(shareOf(memoryBytes, watchDivisor, int64(bounds.AllBytesMax)))
 	bounds.PendingBytesMax = max(bounds.AllBytesMax/pendingDivisor, pendingBytesMin)
+	bounds.RevisionBytesMax = int(memoryBytes / revisionDivisor)
 	catchUps := shareOf(memoryBytes, catchUpBytes, int64(bounds.CatchUpsMax))
 	bounds.CatchUpsMax = max(int(catchUps), catchUpsMin)
 	room := shareOf(memoryBytes, watchDivisor*watchBytes, int64(bounds.WatchesMax))

@@ -65,3 +65,42 @@ func testOmitted(t *testing.T, batchBytes, heldMax int) {
 		t.Errorf("after a compaction: %v", err)
 	}
 }
+
+// A revision that the node can't hold ends the watches of its keys. Their neighbors miss nothing.
+func TestTooLongRevisionEndsOnlyItsWatches(t *testing.T) {
+	t.Parallel()
+	bounds := watch.DefaultBounds()
+	bounds.BatchBytesMax, bounds.RevisionBytesMax = 500, 5000
+	c := newClusterOf(t, 1, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("k500")}},
+		Config{Durability: DurabilityMemory, hooks: testHooks{watches: bounds}})
+	c.awaitReady(0)
+	n, before := c.nodes[0], kv.Revision(0)
+	for i := range 200 {
+		before = c.put(0, fmt.Sprint("k", 400+i), "v")
+	}
+	open := func(keys kv.Range) kv.WatchStream {
+		stream, err := n.Watch(t.Context())
+		if err == nil {
+			_, err = stream.Add(kv.WatchRequest{Range: keys, From: before + 1, PrevKV: true})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return stream
+	}
+	all, one := open(kv.PrefixRange([]byte("k"))), open(kv.PointRange([]byte("k401")))
+	other := open(kv.PointRange([]byte("z")))
+	done, err := n.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := c.put(0, "z", "v")
+	if resp := c.next(all); resp.Compacted != done.Revision+1 || len(resp.Events) > 0 {
+		t.Errorf("the first gets %d events, and ends at %v", len(resp.Events), resp.Compacted)
+	}
+	for stream, want := range map[kv.WatchStream]kv.Revision{one: done.Revision, other: last} {
+		if got := c.next(stream).Events; len(got) != 1 || got[0].KV.ModRevision != want {
+			t.Errorf("a watch of one key gets %v, want revision %v", got, want)
+		}
+	}
+}

@@ -159,9 +159,19 @@ func TestLongAnswersWaitForMemory(t *testing.T) {
 		_, err := keys.Put(ctx, &pb.PutRequest{Key: key, Value: long, Lease: 1})
 		l.must(err)
 	}
-	history, err := http.NewRequest(http.MethodGet, "http://"+l.address+"/v1/history?key=a", nil)
-	l.must(err)
-	history.Header.Set("Authorization", "Bearer "+l.tokens["ann"])
+	get := func(path string) func() (any, error) {
+		req, err := http.NewRequest(http.MethodGet, "http://"+l.address+path, nil)
+		l.must(err)
+		req.Header.Set("Authorization", "Bearer "+l.tokens["ann"])
+		req.Header.Set("Accept-Encoding", "identity")
+		return func() (any, error) {
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				return nil, err
+			}
+			return nil, resp.Body.Close()
+		}
+	}
 	l.ledger.SetSize(admission.Answers, 1<<20)
 	for name, call := range map[string]func() (any, error){
 		"a previous value": func() (any, error) {
@@ -176,13 +186,7 @@ func TestLongAnswersWaitForMemory(t *testing.T) {
 		"all leases": func() (any, error) {
 			return leases.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 		},
-		"a history": func() (any, error) {
-			resp, err := http.DefaultClient.Do(history)
-			if err != nil {
-				return nil, err
-			}
-			return nil, resp.Body.Close()
-		},
+		"a history": get("/v1/history?key=a"), "metrics": get("/metrics"),
 	} {
 		ann := admission.WithAccount(t.Context(), l.ledger.Of(admission.UserName("ann")))
 		others, done := l.ledger.Open(ann, admission.Answers), make(chan error)
@@ -199,6 +203,25 @@ func TestLongAnswersWaitForMemory(t *testing.T) {
 	if l.must(err); got.Kvs[0].Version != 3 {
 		t.Errorf("three puts have made the version %d", got.Kvs[0].Version)
 	}
+}
+
+// A short line of a header takes far more memory than its text.
+func TestLinesOfAHeaderAreCounted(t *testing.T) {
+	suite.SkipIfQuick(t)
+	t.Parallel()
+	const lines = 1000
+	l := newLimitedUser(t, kv.Share{})
+	head := "GET /v1/watch?prefix=a HTTP/1.1\r\nHost: " + l.address + "\r\nAuthorization: Bearer " +
+		l.tokens["ann"] + strings.Repeat("\r\na:", lines)
+	conn, err := net.Dial("tcp", l.address)
+	l.must(err)
+	defer conn.Close()
+	_, err = io.WriteString(conn, head)
+	l.must(err)
+	l.await(func() bool { return l.held().RequestBytes > 100*lines })
+	_, err = io.WriteString(conn, "\r\n\r\n")
+	l.must(err)
+	l.await(func() bool { return l.held().Watches == 1 && l.held().RequestBytes > 100*lines })
 }
 
 // A write that runs again pays its bytes once, or it would be refused for its own first run.

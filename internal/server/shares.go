@@ -34,16 +34,29 @@ func countConns(
 	}
 }
 
-// countHeaders adds to an http.Server's ConnContext that a long header waits for its memory.
+// countHeaders adds to an http.Server's ConnContext that a long header waits for its first memory.
+// It must not wait for more, while it keeps what others wait for.
 func countHeaders(
 	ledger *admission.Ledger, next func(context.Context, net.Conn) context.Context,
 ) func(context.Context, net.Conn) context.Context {
 	const copies = 2 // a line grows by doubling
 	return func(ctx context.Context, conn net.Conn) context.Context {
 		ctx = next(ctx, conn)
-		portmux.OnLongHeader(conn, func(bytes int64) (func(), error) {
-			held, err := ledger.AwaitMessage(ctx, copies*bytes)
-			return held.Release, err
+		var held *admission.Hold
+		var before int64
+		portmux.OnLongHeader(conn, func(bytes int64) (err error) {
+			switch {
+			case bytes == 0:
+				held.Release()
+			case before == 0:
+				held, err = ledger.AwaitMessage(ctx, copies*bytes)
+			default:
+				err = held.Take(copies * (bytes - before))
+			}
+			if err == nil {
+				before = bytes
+			}
+			return err
 		})
 		return ctx
 	}

@@ -185,10 +185,11 @@ func (t *rangeTxn) paged(req kv.RangeRequest) kv.RangeRequest {
 func (t *rangeTxn) eachPage(
 	ctx context.Context, req kv.RangeRequest, visit func([]kv.KeyValue) bool,
 ) error {
-	first, err := t.api.store.Range(ctx, req)
+	first, held, err := t.api.readPage(ctx, req)
 	if err != nil {
 		return err
 	}
+	defer held.Release() // no later page is longer
 	for page, err := range t.api.pages(ctx, req, first) {
 		if err != nil || !visit(page.KVs) {
 			return err

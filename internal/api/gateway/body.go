@@ -153,15 +153,32 @@ func answerError(
 	runtime.DefaultHTTPErrorHandler(ctx, mux, form, w, r, err)
 }
 
-// holdHeader reserves the memory of a long header until the request ends. If it returns false, it
-// has answered.
-func (m memory) holdHeader(w http.ResponseWriter, r *http.Request) bool {
+const (
+	// headerLineBytes is about half of what a line of a header takes beside its text.
+	headerLineBytes = 64
+	// A request with a header of over keptHeaderBytes and a body is the last of its connection.
+	keptHeaderBytes = 32 << 10
+)
+
+func headerBytes(r *http.Request) int {
 	size := len(r.RequestURI)
 	for name, values := range r.Header {
 		for _, value := range values {
-			size += len(name) + len(value)
+			size += len(name) + len(value) + headerLineBytes
 		}
 	}
+	return size
+}
+
+// skipRestOfBody keeps the server from waiting for it after the answer. It would keep the header
+// meanwhile, which is no longer counted.
+func skipRestOfBody(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // fails only without a connection
+}
+
+// holdHeader reserves the memory of a long header until the request ends. If it returns false, it
+// has answered.
+func (m memory) holdHeader(w http.ResponseWriter, r *http.Request, size int) bool {
 	if size <= shortMessageBytes {
 		return true
 	}

@@ -114,6 +114,11 @@ func (g *Gateway) Close() { g.services.close() }
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header()["X-Content-Type-Options"] = noSniff
 	w.Header()["Cache-Control"] = noStore
+	size := headerBytes(r)
+	if size > keptHeaderBytes && r.ContentLength != 0 {
+		w.Header().Set("Connection", "close")
+		defer skipRestOfBody(w)
+	}
 	if g.allowOrigin(w, r) {
 		if r.Method == http.MethodOptions {
 			return
@@ -122,7 +127,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refusePage(w, r, why)
 		return
 	}
-	if !g.memory.holdHeader(w, r) {
+	if !g.memory.holdHeader(w, r, size) {
 		return
 	}
 	path := currentPath(r.URL.Path)

@@ -235,6 +235,10 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 		r.atMark--
 	}
 	c.upTo, c.next, c.pending = batch.UpTo, batch.Next, append(c.pending, events...)
+	if c.next.Revision != 0 && r.isOverfull() {
+		r.giveUp(c.next.Revision)
+		return
+	}
 	if c.target > c.upTo && len(batch.Events) == 0 {
 		r.hub.rpc.Avoid(now, &c.call) // the replica may be cut off from its leader
 	}

@@ -1,59 +1,51 @@
 package portmux
 
 import (
+	"bytes"
 	"net"
-	"sync/atomic"
 )
 
 // A header of up to shortHeaderBytes needs no memory beyond that of its connection.
 const shortHeaderBytes = 8 << 10
 
-// HoldHeader waits for the memory of so many bytes of a header.
-type HoldHeader func(bytes int64) (release func(), _ error)
-
-// longHeader counts what an HTTP/1 server has read since its last request, which is a header.
+// longHeader counts what an HTTP/1 server has read since its last request, which is a header. That
+// server orders all calls of its methods.
 type longHeader struct {
-	hold  HoldHeader
-	bytes atomic.Int64
-	// held is set while the header has memory.
-	held atomic.Pointer[heldHeader]
+	hold       func(bytes int64) error
+	read, held int64
 }
 
-type heldHeader struct {
-	bytes   int64
-	release func()
-}
-
-// OnLongHeader has a connection of a Mux call hold before it reads more of a long header of HTTP/1.
-// An error fails the read. Its server must call SetAnswering, which releases what was held, also
-// when the connection is closed. It has no effect on other connections. hold may be nil.
-func OnLongHeader(conn net.Conn, hold HoldHeader) {
+// OnLongHeader has a connection of a Mux call hold before it reads more of a long header of HTTP/1,
+// with the size that this may reach. An error fails the read. Its server must call SetAnswering,
+// also when the connection is closed, which calls hold with 0. hold may be nil.
+func OnLongHeader(conn net.Conn, hold func(bytes int64) error) {
 	if c, ok := conn.(*muxConn); ok {
 		c.header.hold = hold
 	}
 }
 
-// holdIfLong holds twice what was read. It holds nothing while it waits for more.
+func (h *longHeader) count(read []byte) {
+	const lineBytes = 32 // a parsed line takes far more than its text
+	h.read += int64(len(read) + lineBytes*bytes.Count(read, []byte{'\n'}))
+}
+
 func (h *longHeader) holdIfLong() error {
-	bytes := h.bytes.Load()
-	if held := h.held.Load(); bytes <= shortHeaderBytes || held != nil && bytes <= held.bytes {
+	if h.read <= max(h.held, shortHeaderBytes) {
 		return nil
 	}
-	h.release()
-	release, err := h.hold(2 * bytes)
+	err := h.hold(2 * h.read)
 	if err == nil {
-		h.held.Store(&heldHeader{2 * bytes, release})
+		h.held = 2 * h.read
 	}
 	return err
 }
 
-func (h *longHeader) release() {
-	if held := h.held.Swap(nil); held != nil {
-		held.release()
-	}
-}
-
 func (h *longHeader) end() {
-	h.bytes.Store(0)
-	h.release()
+	if h.read == 0 { // as in a server of HTTP/2, which reads meanwhile
+		return
+	}
+	if h.held > 0 {
+		_ = h.hold(0) // giving back never fails
+	}
+	h.read, h.held = 0, 0
 }

@@ -65,7 +65,7 @@ func (c *muxConn) Read(b []byte) (int, error) {
 		}
 		n, err := c.Conn.Read(b)
 		if c.header.hold != nil && !c.answering.Load() {
-			c.header.bytes.Add(int64(n))
+			c.header.count(b[:n])
 		}
 		if n == 0 && err == io.EOF && c.answering.Load() {
 			err = c.delayEOF(err)

@@ -48,6 +48,12 @@ func (l *Ledger) Leases(ctx context.Context, s kv.Store) (kv.LeaseList, error) {
 	return unsized(ctx, l, read, memory)
 }
 
+// Body returns the answer that build makes, and holds its memory until ctx ends. build may be
+// called twice.
+func (l *Ledger) Body(ctx context.Context, build func() ([]byte, error)) ([]byte, error) {
+	return unsized(ctx, l, build, func(body []byte) int64 { return int64(cap(body)) })
+}
+
 // unsized reads an answer whose length nothing predicts.
 func unsized[T any](
 	ctx context.Context, l *Ledger, read func() (T, error), memory func(T) int64,
