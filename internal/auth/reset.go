@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/event"
+	"github.com/miruvor/miruvor/internal/sched"
 )
 
 // RootReset is how the administrator of a node's machine asks for a new password of root.
@@ -22,12 +23,7 @@ func HashOffline(password string) ([]byte, error) {
 
 // serveResets carries out requests for a new password of root, until ctx ends.
 func (k *Keeper) serveResets(ctx context.Context, requests RootReset) {
-	for {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return
-		}
+	for sched.AwaitBeat(ctx, time.Second) {
 		hash := requests.Pending()
 		if hash == nil {
 			continue

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// interval is the time between two samples.
-	interval = 250 * time.Millisecond
+	// interval is the time between two samples. A multiple of the heartbeat needs no wake-up.
+	interval = 200 * time.Millisecond
 	// saveTimeout bounds the saving of a sample, and a reader's wait for it.
-	saveTimeout = 4 * interval
+	saveTimeout = time.Second
 	// A record is replaced as a whole. So new samples go to a short one, and from there to the
 	// long one, at most once a minute. A sample takes about 5 bytes.
-	recentMax = 240
+	recentMax = 300
 	olderMax  = 16 << 10
 )
 
