@@ -23,7 +23,7 @@ func (l *Ledger) Range(
 	if need := expected(ctx, kind); kind != Get || need <= shortMemory {
 		h, err = l.reserve(ctx, need)
 	} else if h = l.Open(ctx, Answers); !h.Try(need) {
-		read = asGuess(ctx, l, read)
+		read = asGuess(ctx, l, Guesses, read)
 	}
 	if err != nil {
 		return resp, nil, err
@@ -33,12 +33,14 @@ func (l *Ledger) Range(
 
 // asGuess is for a get that may be long, and finds no memory. It must not wait for any, since it
 // may be short. So it is read to learn its length, but only a few of a caller at a time.
-func asGuess[T any](ctx context.Context, l *Ledger, read func() (T, error)) func() (T, error) {
+func asGuess[T any](
+	ctx context.Context, l *Ledger, turns Resource, read func() (T, error),
+) func() (T, error) {
 	isFirst := true
 	return func() (none T, _ error) {
 		if isFirst {
 			isFirst = false
-			guess, err := l.awaitInTime(ctx, Guesses, 1)
+			guess, err := l.awaitInTime(ctx, turns, 1)
 			if err != nil {
 				return none, err
 			}

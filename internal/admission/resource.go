@@ -22,6 +22,9 @@ const (
 	Events
 	// Guesses are the gets that are read without memory, to learn their length.
 	Guesses
+	// Scrapes are those of metrics, while they are made. They must not wait for reads, which may
+	// wait for a leader.
+	Scrapes
 	// LongLists are those of the keys of a lease, while they are read.
 	LongLists
 	// Streams are those of watches, and Calls all others that no port limits.
@@ -71,6 +74,7 @@ var rules = [resources]rule{
 	Transactions:     {name: "transaction_bytes", size: 1 << 30, factor: 3},
 	Events:           {name: "event_bytes", size: 512 << 20, factor: 3},
 	Guesses:          {name: "gets_without_memory", size: 32, callerMax: 4},
+	Scrapes:          {name: "scrapes", size: 4, callerMax: 2},
 	LongLists:        {name: "long_lease_lists", size: 1},
 	Streams:          {name: "streams", size: 44_000, factor: 3, unitBytes: 32 << 10},
 	Calls:            {name: "calls", size: 44_000, factor: 3, unitBytes: 16 << 10},

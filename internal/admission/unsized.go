@@ -31,7 +31,7 @@ func (l *Ledger) Lease(
 		}
 		return lease, err
 	}
-	return unsized(ctx, l, read, keysMemory)
+	return unsized(ctx, l, Guesses, read, keysMemory)
 }
 
 func keysMemory(lease kv.Lease) (bytes int64) {
@@ -45,20 +45,22 @@ func keysMemory(lease kv.Lease) (bytes int64) {
 func (l *Ledger) Leases(ctx context.Context, s kv.Store) (kv.LeaseList, error) {
 	read := func() (kv.LeaseList, error) { return s.Leases(ctx) }
 	memory := func(list kv.LeaseList) int64 { return idMemory * int64(len(list.IDs)) }
-	return unsized(ctx, l, read, memory)
+	return unsized(ctx, l, Guesses, read, memory)
 }
 
-// Body returns the answer that build makes, and holds its memory until ctx ends. build may be
-// called twice.
-func (l *Ledger) Body(ctx context.Context, build func() ([]byte, error)) ([]byte, error) {
-	return unsized(ctx, l, build, func(body []byte) int64 { return int64(cap(body)) })
+// Body returns the answer that build makes, in one of the turns, and holds its memory until ctx
+// ends. build may be called twice.
+func (l *Ledger) Body(
+	ctx context.Context, turns Resource, build func() ([]byte, error),
+) ([]byte, error) {
+	return unsized(ctx, l, turns, build, func(body []byte) int64 { return int64(cap(body)) })
 }
 
 // unsized reads an answer whose length nothing predicts.
 func unsized[T any](
-	ctx context.Context, l *Ledger, read func() (T, error), memory func(T) int64,
+	ctx context.Context, l *Ledger, turns Resource, read func() (T, error), memory func(T) int64,
 ) (T, error) {
-	resp, held, err := answer(ctx, l, nil, Control, asGuess(ctx, l, read), memory)
+	resp, held, err := answer(ctx, l, nil, Control, asGuess(ctx, l, turns, read), memory)
 	held.ReleaseAfter(ctx)
 	return resp, err
 }

@@ -59,7 +59,9 @@ func writeChanges(
 		}
 		return err
 	})
-	if errors.Is(err, kv.ErrCompacted) {
+	if _, isLong := errors.AsType[kv.LongRevisionError](err); isLong {
+		err = fmt.Errorf("%w; until a compaction, backup --revision saves an earlier state", err)
+	} else if errors.Is(err, kv.ErrCompacted) {
 		err = fmt.Errorf("%w; keep more of the past", err)
 	}
 	if err != nil {

@@ -125,7 +125,7 @@ func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snaps
 	// revision, whose changes it lacks. The source has no such compaction.
 	switch _, err = s.link.Head(ctx, head.Floor-1); {
 	case err == nil:
-		err = errors.New("the source's compactions have overtaken its snapshot")
+		err = errors.New("compactions or a huge delete have left the source's snapshot no history")
 	case errors.Is(err, kv.ErrCompacted):
 		_, err = s.link.Head(ctx, head.Revision)
 	}

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"fmt"
 	"iter"
 )
 
@@ -74,12 +75,26 @@ type WatchResponse struct {
 	// Compacted is not 0 if the watch ended because its revision is compacted. It is
 	// then the oldest revision that can still be watched from. No response follows.
 	Compacted Revision
+	// TooLong is set if in truth the revision before Compacted exceeds the node's memory.
+	TooLong bool
 	// Complete is set if a revision has too many previous values to hold at once. It returns an
 	// event with its Omitted value, which it reads from the store: at the least cost if it is
 	// called for Events in their order, and by one goroutine. After an error, as from a compaction,
 	// the receiver must not pass on a part of the revision as the whole.
 	Complete func(*Event) (*Event, error)
 }
+
+// LongRevisionError is the ErrCompacted of a watch that has ended with TooLong.
+type LongRevisionError struct{ Revision Revision }
+
+// Error implements error.
+func (e LongRevisionError) Error() string {
+	return fmt.Sprintf("revision %d changes more keys than the node has memory to pass on",
+		int64(e.Revision))
+}
+
+// Unwrap returns ErrCompacted.
+func (LongRevisionError) Unwrap() error { return ErrCompacted }
 
 // WatchStream carries any number of watches to one receiver. Next is for one
 // goroutine at a time; the other methods may be called at any time from any.

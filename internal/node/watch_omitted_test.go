@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -78,29 +79,37 @@ func TestTooLongRevisionEndsOnlyItsWatches(t *testing.T) {
 	for i := range 200 {
 		before = c.put(0, fmt.Sprint("k", 400+i), "v")
 	}
-	open := func(keys kv.Range) kv.WatchStream {
+	open := func(req kv.WatchRequest) kv.WatchStream {
 		stream, err := n.Watch(t.Context())
-		if err == nil {
-			_, err = stream.Add(kv.WatchRequest{Range: keys, From: before + 1, PrevKV: true})
+		if req.From = cmp.Or(req.From, before+1); err == nil {
+			_, err = stream.Add(req)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		return stream
 	}
-	all, one := open(kv.PrefixRange([]byte("k"))), open(kv.PointRange([]byte("k401")))
-	other := open(kv.PointRange([]byte("z")))
+	prefix := func(p string) kv.Range { return kv.PrefixRange([]byte(p)) }
+	all := open(kv.WatchRequest{Range: prefix("k"), PrevKV: true})
+	first := map[kv.WatchStream]string{
+		open(kv.WatchRequest{Range: prefix("k401"), PrevKV: true}): "k401",
+		open(kv.WatchRequest{Range: prefix("z"), PrevKV: true}):    "z",
+		open(kv.WatchRequest{NoDelete: true}):                      "z",
+	}
+	for i := 40; i < 60; i++ { // each fits, but not all together
+		first[open(kv.WatchRequest{Range: prefix(fmt.Sprint("k", i))})] = fmt.Sprint("k", 10*i)
+	}
 	done, err := n.Txn(t.Context(), kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := c.put(0, "z", "v")
-	if resp := c.next(all); resp.Compacted != done.Revision+1 || len(resp.Events) > 0 {
+	c.put(0, "z", "v")
+	if resp := c.next(all); resp.Compacted != done.Revision+1 || !resp.TooLong {
 		t.Errorf("the first gets %d events, and ends at %v", len(resp.Events), resp.Compacted)
 	}
-	for stream, want := range map[kv.WatchStream]kv.Revision{one: done.Revision, other: last} {
-		if got := c.next(stream).Events; len(got) != 1 || got[0].KV.ModRevision != want {
-			t.Errorf("a watch of one key gets %v, want revision %v", got, want)
+	for stream, want := range first {
+		if got := c.next(stream).Events; len(got) == 0 || string(got[0].KV.Key) != want {
+			t.Errorf("a watch gets %v, want %s first", got, want)
 		}
 	}
 }

@@ -22,7 +22,10 @@ func OpenHistory(
 	// Shards have different floors if a recovery has kept a compaction in only some. A refusal
 	// names the floor of one shard, so the floor rises until no shard refuses a watch. A floor
 	// above now is from a new compaction, and there may be no end of those.
-	floor := after
+	floor := max(after, opts.Floor)
+	if opts.Floor > now.Revision {
+		return nil, kv.Because(kv.ErrCompacted, "no history follows revision %d", int64(floor-1))
+	}
 	for floor <= now.Revision {
 		if err := s.watch(ctx, max(floor, kv.FirstRevision)); err != nil {
 			return nil, err
@@ -118,7 +121,11 @@ func (s *Store) next(ctx context.Context, progress bool) (kv.WatchResponse, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchIdleTimeout)
 	defer cancel()
-	return s.stream.Next(ctx)
+	resp, err := s.stream.Next(ctx)
+	if resp.TooLong {
+		err = kv.LongRevisionError{Revision: resp.Compacted - 1}
+	}
+	return resp, err
 }
 
 // readWatch reads the stream until it has delivered the revision least. It visits the revisions up

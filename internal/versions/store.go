@@ -20,6 +20,8 @@ type Options struct {
 	Retry   Retry
 	// Temp takes a file of the keys' size while ByRevision sorts them.
 	Temp Temp
+	// Floor makes OpenHistory read as if the store were compacted there, at least.
+	Floor kv.Revision
 }
 
 const defaultPageBytes = 4 << 20

@@ -121,6 +121,9 @@ func (s *watchSender) sendResponse(resp *kv.WatchResponse) error {
 	switch {
 	case err != nil || w == nil:
 		return err
+	case resp.TooLong:
+		cause := kv.LongRevisionError{Revision: resp.Compacted - 1}
+		return s.endCompacted(w, resp.Compacted, "etcdserver: "+cause.Error()+"; list again")
 	case resp.Compacted != 0:
 		return s.endCompacted(w, resp.Compacted, "")
 	case len(resp.Events) == 0:

@@ -5,15 +5,19 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
+
+	"github.com/miruvor/miruvor/internal/admission"
 )
 
 // counted is for a handler that changes nothing, and builds an answer of any length. Only a few of
 // a caller run at once, and the answer is sent once there is memory for it.
-func (a *api) counted(handle handler) handler {
+func (a *api) counted(handle handler) handler { return a.countedIn(admission.Guesses, handle) }
+
+func (a *api) countedIn(turns admission.Resource, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var header http.Header
 		var code int
-		body, err := a.ledger.Body(r.Context(), func() ([]byte, error) {
+		body, err := a.ledger.Body(r.Context(), turns, func() ([]byte, error) {
 			built := &builtAnswer{header: w.Header().Clone()}
 			err := handle(built, r)
 			header, code = built.header, cmp.Or(built.code, http.StatusOK)

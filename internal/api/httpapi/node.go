@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv/kvjson"
 )
 
@@ -36,14 +37,14 @@ func answerJSON(w http.ResponseWriter, r *http.Request, v any) error {
 func (a *api) metricsHandler(registry *prometheus.Registry) handler {
 	expose := promhttp.InstrumentMetricHandler(registry,
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	return func(w http.ResponseWriter, r *http.Request) error {
+	return a.countedIn(admission.Scrapes, func(w http.ResponseWriter, r *http.Request) error {
 		if err := a.users.RequireOutsider(r.Context(), "read metrics"); err != nil {
 			return fmt.Errorf("%w; with tenants, only the port of --metrics is open to all", err)
 		}
 		setRevision(w.Header(), a.lastSeen(r))
 		expose.ServeHTTP(w, r)
 		return nil
-	}
+	})
 }
 
 // pprofRoute begins the paths of profiles.

@@ -69,7 +69,7 @@ func (a *api) routes(opts Options) []route {
 		{updateRoute + "{key}/{value}", inTenant, []method{{"PUT", a.writing(a.originalUpdate)}}},
 		{deleteRoute + "{key}", inTenant, []method{{"DELETE", a.writing(a.originalDelete)}}},
 
-		{"/metrics", ofCluster, []method{{"GET", a.counted(a.metricsHandler(opts.Registry))}}},
+		{"/metrics", ofCluster, []method{{"GET", a.metricsHandler(opts.Registry)}}},
 		{"/openapi.json", anyTenant, []method{{"GET", a.openAPI}}},
 	}
 	return append(routes, a.optionalRoutes(opts)...)

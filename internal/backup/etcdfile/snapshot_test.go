@@ -288,6 +288,42 @@ func TestHistoryBeginsAtTheHighestFloor(t *testing.T) {
 	}
 }
 
+// longAt is a store whose watches can't pass a revision.
+type longAt struct {
+	*kvfake.Store
+	revision kv.Revision
+}
+
+// Watch implements kv.Store.
+func (s longAt) Watch(ctx context.Context) (kv.WatchStream, error) {
+	stream, err := s.Store.Watch(ctx)
+	return longWatch{&lowFloor{WatchStream: stream}, s.revision}, err
+}
+
+type longWatch struct {
+	*lowFloor
+	revision kv.Revision
+}
+
+// Next implements kv.WatchStream.
+func (s longWatch) Next(ctx context.Context) (kv.WatchResponse, error) {
+	if s.from <= s.revision {
+		return kv.WatchResponse{Compacted: s.revision + 1, TooLong: true}, nil
+	}
+	return s.WatchStream.Next(ctx)
+}
+
+func TestHistoryBeginsAfterTooLongRevision(t *testing.T) {
+	store := busy(t)
+	last := must(store.Range(t.Context(), kv.RangeRequest{})).Revision
+	for _, long := range []kv.Revision{3, last} {
+		sum, got := story(t, written(t, longAt{store, long}, &auth.Tables{}))
+		if sum.Compacted != long+1 || sum.Revision != max(last, long+1) {
+			t.Errorf("revision %v is too long: %+v\n%s", long, sum, got)
+		}
+	}
+}
+
 // padding is a store whose keys and values read as having other lengths.
 type padding struct {
 	*compacting

@@ -48,17 +48,21 @@ const attempts = 3
 // leases.
 //
 // If compactions keep overtaking it, the snapshot has no history, as if
-// everything had just been compacted. Leases have no revision; the snapshot has those
-// at the end, as in package backup.
+// everything had just been compacted. Its history also begins after a revision that is too long for
+// a watch. Leases have no revision; the snapshot has those at the end, as in package backup.
 //
 // It returns errors of the store, the file and opts.Temp. After an error, the file
 // is not a valid snapshot.
 func Write(
 	ctx context.Context, store kv.Store, tables *auth.Tables, file *os.File, opts Options,
 ) (Summary, error) {
-	for attempt := 1; ; attempt++ {
+	for attempt, floor := 1, kv.Revision(0); ; attempt++ {
 		w := &writer{opts: opts, out: bolt.NewWriter(file), summary: Summary{Tables: *tables}}
+		w.floor = floor
 		err := w.run(ctx, store, attempt < attempts)
+		if long, ok := errors.AsType[kv.LongRevisionError](err); ok {
+			attempt, floor = attempt-1, long.Revision+1
+		}
 		if err == nil {
 			err = w.seal(file)
 		}
@@ -79,6 +83,8 @@ type writer struct {
 	opts    Options
 	out     *bolt.Writer
 	summary Summary
+	// floor is where its history begins at the earliest.
+	floor kv.Revision
 	// last is the revision of the last version.
 	last kv.Revision
 	// key and value are buffers.
@@ -123,7 +129,7 @@ func (w *writer) run(ctx context.Context, store kv.Store, history bool) error {
 func (w *writer) open(ctx context.Context, store kv.Store, history bool) (*versions.Store, error) {
 	opts := versions.Options{
 		Request: kv.RangeRequest{BytesMax: w.opts.PageBytes, Hold: !history},
-		Retry:   w.opts.Retry, Temp: w.opts.Temp,
+		Retry:   w.opts.Retry, Temp: w.opts.Temp, Floor: w.floor,
 	}
 	if history {
 		return versions.OpenHistory(ctx, store, opts, 0)

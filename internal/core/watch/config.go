@@ -45,7 +45,7 @@ type Bounds struct {
 	// PendingBytesMax is how much a reader holds before it omits the previous values in the rest of
 	// a long revision. Receivers read those themselves, a few at a time.
 	PendingBytesMax int
-	// RevisionBytesMax, unless 0, bounds what a reader holds of a revision: see reader.giveUp.
+	// RevisionBytesMax, unless 0, bounds what a reader holds of a revision: see reader.relieve.
 	RevisionBytesMax int
 	// RecentBytesMax bounds the recent events that a group keeps for watches that join
 	// it a little behind.

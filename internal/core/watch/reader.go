@@ -200,6 +200,8 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		return
 	case c.call.Pending() && (c.target != 0 || want == 0):
 		return
+	case c.next.Revision != 0 && r.awaitsTurn():
+		return
 	}
 	h.rpc.Cancel(&c.call)
 	c.target = want
@@ -236,8 +238,9 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	}
 	c.upTo, c.next, c.pending = batch.UpTo, batch.Next, append(c.pending, events...)
 	if c.next.Revision != 0 && r.isOverfull() {
-		r.giveUp(c.next.Revision)
-		return
+		if r.relieve(c.next.Revision); r.closed {
+			return
+		}
 	}
 	if c.target > c.upTo && len(batch.Events) == 0 {
 		r.hub.rpc.Avoid(now, &c.call) // the replica may be cut off from its leader
