@@ -159,10 +159,12 @@ func transact(ctx context.Context, c *client) {
 // burstCalls is how many calls of a client begin at the same moment.
 const burstCalls = 30
 
-// putLeased gives lease 1 many keys, beside the bulk.
+// putLeased gives lease 1 many keys and an election, beside the bulk.
 func putLeased(ctx context.Context, c *client) {
 	putBulk(ctx, c)
 	c.call(ctx, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{ID: 1, TTL: 100_000})
+	c.callHTTP(ctx, "POST /v3/election/campaign",
+		`{"name":"ZQ==","lease":1,"value":"`+encoded(value(longBytes))+`"}`)
 	for i := range 160 {
 		puts := new(pb.TxnRequest)
 		for j := range 128 {
@@ -207,6 +209,8 @@ func amplify(ctx context.Context, c *client) {
 				_ = stream.Send(longWatch)
 			}
 		}),
+		burst(func() { c.readSlowly(ctx, "GET /v1/folders?limit=1000", "") }),
+		burst(func() { c.readSlowly(ctx, "POST /v3/election/observe", `{"name":"ZQ=="}`) }),
 		burst(func() { c.leaveHeaderUnfinished(ctx) }),
 	)
 }

@@ -36,7 +36,7 @@ func (l *Ledger) Range(
 func asGuess[T any](
 	ctx context.Context, l *Ledger, turns Resource, read func() (T, error),
 ) func() (T, error) {
-	isFirst := true
+	isFirst := turns != NoTurns
 	return func() (none T, _ error) {
 		if isFirst {
 			isFirst = false

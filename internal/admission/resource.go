@@ -48,6 +48,9 @@ const (
 	resources
 )
 
+// NoTurns stands for a resource that is never waited for.
+const NoTurns = resources
+
 // Unlimited is the size of a resource without a bound.
 const Unlimited = math.MaxInt64 / 16
 

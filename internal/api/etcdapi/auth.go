@@ -30,6 +30,21 @@ func (s *authServer) header(ctx context.Context) (*pb.ResponseHeader, error) {
 	return s.api.header(ctx, status.Revision), nil
 }
 
+// listHeader is header for a response with n entries of given lengths. It waits for their memory.
+func (s *authServer) listHeader(
+	ctx context.Context, n int, length func(i int) int,
+) (*pb.ResponseHeader, error) {
+	const entryMemory = 128
+	var memory int64
+	for i := range n {
+		memory += entryMemory + 2*int64(length(i))
+	}
+	if err := s.api.limiters.ledger.AwaitAnswer(ctx, memory); err != nil {
+		return nil, toEtcdError(err)
+	}
+	return s.header(ctx)
+}
+
 // AuthStatus reports whether authentication is enabled. It needs no permission.
 func (s *authServer) AuthStatus(
 	ctx context.Context, _ *pb.AuthStatusRequest,
@@ -66,7 +81,7 @@ func (s *authServer) UserGet(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.header(ctx)
+	header, err := s.listHeader(ctx, len(u.Roles), func(i int) int { return len(u.Roles[i]) })
 	return &pb.AuthUserGetResponse{Header: header, Roles: u.Roles}, err
 }
 
@@ -78,12 +93,17 @@ func (s *authServer) UserList(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.header(ctx)
+	header, err := s.listHeader(ctx, len(tables.Users), func(i int) int {
+		return len(tables.Users[i].Name)
+	})
+	if err != nil {
+		return nil, err
+	}
 	resp := &pb.AuthUserListResponse{Header: header}
 	for i := range tables.Users {
 		resp.Users = append(resp.Users, tables.Users[i].Name)
 	}
-	return resp, err
+	return resp, nil
 }
 
 // RoleGet returns a role's permissions. Each user may ask for its own roles.
@@ -98,14 +118,19 @@ func (s *authServer) RoleGet(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.header(ctx)
+	header, err := s.listHeader(ctx, len(role.Permissions), func(i int) int {
+		return len(role.Permissions[i].Key) + len(role.Permissions[i].RangeEnd)
+	})
+	if err != nil {
+		return nil, err
+	}
 	resp := &pb.AuthRoleGetResponse{Header: header}
 	for _, p := range role.Permissions {
 		resp.Perm = append(resp.Perm, &authpb.Permission{
 			PermType: authpb.Permission_Type(p.Access), Key: p.Key, RangeEnd: p.RangeEnd,
 		})
 	}
-	return resp, err
+	return resp, nil
 }
 
 // RoleList returns the names of all roles.
@@ -116,12 +141,17 @@ func (s *authServer) RoleList(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.header(ctx)
+	header, err := s.listHeader(ctx, len(tables.Roles), func(i int) int {
+		return len(tables.Roles[i].Name)
+	})
+	if err != nil {
+		return nil, err
+	}
 	resp := &pb.AuthRoleListResponse{Header: header}
 	for i := range tables.Roles {
 		resp.Roles = append(resp.Roles, tables.Roles[i].Name)
 	}
-	return resp, err
+	return resp, nil
 }
 
 // change changes the users and roles, and returns the header of the response.

@@ -2,11 +2,14 @@ package etcdapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -123,7 +126,8 @@ func (s *electionServer) Resign(
 func (s *electionServer) Leader(
 	ctx context.Context, r *v3electionpb.LeaderRequest,
 ) (*v3electionpb.LeaderResponse, error) {
-	leader, at, err := s.api.leader(ctx, queuePrefix(r.Name))
+	leader, at, held, err := s.api.leader(ctx, queuePrefix(r.Name))
+	held.ReleaseAfter(ctx)
 	if err == nil && leader == nil {
 		err = errElectionNoLeader
 	}
@@ -133,16 +137,25 @@ func (s *electionServer) Leader(
 	return &v3electionpb.LeaderResponse{Header: s.api.header(ctx, at), Kv: keyValue(leader)}, nil
 }
 
-// leader returns the first entry of a queue, nil if it is empty, and the revision of
-// the read.
+// leader returns the first entry of a queue, nil if it is empty, and the revision of the read. The
+// caller releases the hold, which may be nil, when it has sent the entry.
 func (a *API) leader(
 	ctx context.Context, prefix []byte,
-) (first *kv.KeyValue, at kv.Revision, err error) {
-	resp, err := untilAdmitted(ctx, a, a.readAll, &kv.RangeRequest{Range: kv.PrefixRange(prefix)})
-	for i := range resp.KVs {
-		if first == nil || resp.KVs[i].CreateRevision < first.CreateRevision {
-			first = &resp.KVs[i]
+) (first *kv.KeyValue, at kv.Revision, held *admission.Hold, err error) {
+	read := func(try context.Context, req *kv.RangeRequest) (kv.Revision, error) {
+		resp, err := a.readAll(try, req)
+		if err != nil || len(resp.KVs) == 0 {
+			return resp.Revision, err
 		}
+		first = new(slices.MinFunc(resp.KVs, func(x, y kv.KeyValue) int {
+			return cmp.Compare(x.CreateRevision, y.CreateRevision)
+		}))
+		// The memory of the read ends with this try, and the other entries must not stay.
+		first.Key, first.Value = bytes.Clone(first.Key), bytes.Clone(first.Value)
+		held = a.limiters.ledger.Open(ctx, admission.Answers)
+		held.Set(2 * int64(len(first.Key)+len(first.Value)))
+		return resp.Revision, nil
 	}
-	return first, resp.Revision, err
+	at, err = untilAdmitted(ctx, a, read, &kv.RangeRequest{Range: kv.PrefixRange(prefix)})
+	return first, at, held, err
 }

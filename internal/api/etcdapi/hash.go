@@ -76,7 +76,9 @@ func (a *API) hashAt(ctx context.Context, at kv.Revision) (keysHash, error) {
 	_, _ = sum.Write([]byte("keys"))
 	req := kv.RangeRequest{Revision: at, BytesMax: pageBytesMax}
 	for {
-		page, err := a.hashPage(ctx, &req)
+		page, held, err := a.limiters.ledger.Range(ctx, &req, func() (kv.RangeResponse, error) {
+			return a.hashPage(ctx, &req)
+		})
 		if err != nil {
 			return h, err
 		}
@@ -87,7 +89,7 @@ func (a *API) hashAt(ctx context.Context, at kv.Revision) (keysHash, error) {
 		for i := range page.KVs {
 			addVersion(sum, &page.KVs[i])
 		}
-		if !page.More {
+		if held.Release(); !page.More {
 			h.sum = sum.Sum32()
 			return h, nil
 		}

@@ -33,14 +33,15 @@ type observer struct {
 // returns when the leader has resigned, or when the revision that it watches from was
 // compacted.
 func (o *observer) observeLeader(ctx context.Context) error {
-	leader, at, err := o.api.leader(ctx, o.prefix)
+	leader, at, held, err := o.api.leader(ctx, o.prefix)
 	if err != nil {
 		return err
 	}
 	if leader == nil {
 		return o.awaitCandidate(ctx, at)
 	}
-	if err := o.send(leader, at); err != nil {
+	err = o.send(leader, at)
+	if held.Release(); err != nil {
 		return err
 	}
 	return o.api.watchUntil(ctx, kv.WatchRequest{Range: kv.PointRange(leader.Key), From: at + 1},

@@ -47,3 +47,49 @@ func readBody(w http.ResponseWriter, r *http.Request, bytesMax int) ([]byte, err
 	}
 	return body, nil
 }
+
+// readJSON reads a small body into the struct that into points at.
+func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
+	return decodeBody(w, r, into, bodyBytesMax)
+}
+
+// readLongJSON is readJSON for a body of up to bytesMax. It waits for the memory of a long one.
+func (a *api) readLongJSON(w http.ResponseWriter, r *http.Request, into any, bytesMax int) error {
+	const copies = 3 // as read, as decoded, and while it is decoded
+	size := r.ContentLength
+	if size < 0 {
+		size = int64(bytesMax)
+	}
+	if size > bodyBytesMax && size <= int64(bytesMax) {
+		held, err := a.ledger.AwaitMessage(r.Context(), copies*size)
+		if err != nil {
+			return err
+		}
+		held.ReleaseAfter(r.Context())
+	}
+	return decodeBody(w, r, into, bytesMax)
+}
+
+func decodeBody(w http.ResponseWriter, r *http.Request, into any, bytesMax int) error {
+	if q := parseQuery(r); q.err != nil {
+		return q.err
+	}
+	body, err := readBody(w, r, bytesMax)
+	if err != nil {
+		return err
+	}
+	return kvjson.Decode(body, into)
+}
+
+// requireEmpty refuses a request with a query, or with a body that is not an empty
+// object.
+func requireEmpty(w http.ResponseWriter, r *http.Request) error {
+	if q := parseQuery(r); q.err != nil {
+		return q.err
+	}
+	body, err := readBody(w, r, bodyBytesMax)
+	if err != nil || len(body) == 0 {
+		return err
+	}
+	return kvjson.Decode(body, &struct{}{})
+}

@@ -13,6 +13,9 @@ import (
 // a caller run at once, and the answer is sent once there is memory for it.
 func (a *api) counted(handle handler) handler { return a.countedIn(admission.Guesses, handle) }
 
+// sized is counted for a report that must not wait for other requests, unless it is long.
+func (a *api) sized(handle handler) handler { return a.countedIn(admission.NoTurns, handle) }
+
 func (a *api) countedIn(turns admission.Resource, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var header http.Header

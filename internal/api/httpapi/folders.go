@@ -14,6 +14,7 @@ import (
 const (
 	folderEntriesDefault = 100
 	folderEntriesMax     = 1000
+	folderBytesMax       = 256 << 10
 )
 
 // listFolder handles GET /v1/folders: the keys and folders directly below a prefix.
@@ -47,7 +48,7 @@ func (a *api) listFolder(w http.ResponseWriter, r *http.Request) error {
 type folderLister struct {
 	store             kv.Store
 	prefix, separator []byte
-	limit             int
+	limit, bytes      int
 	page              kvjson.Folder
 }
 
@@ -71,7 +72,7 @@ func (l *folderLister) list(ctx context.Context, start []byte) error {
 // addBatch adds the entries for the first keys of rest. It returns where to go on, or nil.
 func (l *folderLister) addBatch(ctx context.Context, rest kv.Range) (next []byte, err error) {
 	batch, err := l.store.Range(ctx, kv.RangeRequest{
-		Range: rest, Revision: l.page.Revision, KeysOnly: true, BytesMax: pageBytesMax,
+		Range: rest, Revision: l.page.Revision, KeysOnly: true, BytesMax: folderBytesMax,
 		Limit: min(l.limit, folderEntriesDefault) + 1,
 	})
 	if err != nil {
@@ -79,11 +80,12 @@ func (l *folderLister) addBatch(ctx context.Context, rest kv.Range) (next []byte
 	}
 	for keys := batch.KVs; len(keys) > 0; {
 		key := keys[0].Key
-		if len(l.page.Entries) == l.limit {
+		if len(l.page.Entries) == l.limit || l.bytes >= folderBytesMax {
 			l.page.SetNext(key)
 			return nil, nil
 		}
 		folder := l.folderOf(key)
+		l.bytes += cmp.Or(len(folder), len(key))
 		if folder == nil {
 			l.page.AddKey(key)
 			keys, next = keys[1:], kv.PointRange(key).End

@@ -139,32 +139,3 @@ func answerLine(w http.ResponseWriter, r *http.Request, code int, v any) error {
 	answer(w, r, code, kvjson.JSONType, body.Bytes())
 	return nil
 }
-
-// readJSON reads a small body into the struct that into points at.
-func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
-	return readLongJSON(w, r, into, bodyBytesMax)
-}
-
-func readLongJSON(w http.ResponseWriter, r *http.Request, into any, bytesMax int) error {
-	if q := parseQuery(r); q.err != nil {
-		return q.err
-	}
-	body, err := readBody(w, r, bytesMax)
-	if err != nil {
-		return err
-	}
-	return kvjson.Decode(body, into)
-}
-
-// requireEmpty refuses a request with a query, or with a body that is not an empty
-// object.
-func requireEmpty(w http.ResponseWriter, r *http.Request) error {
-	if q := parseQuery(r); q.err != nil {
-		return q.err
-	}
-	body, err := readBody(w, r, bodyBytesMax)
-	if err != nil || len(body) == 0 {
-		return err
-	}
-	return kvjson.Decode(body, &struct{}{})
-}

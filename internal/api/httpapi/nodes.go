@@ -22,12 +22,12 @@ const nodeRoute = "/v1/nodes/"
 func (a *clusterAPI) nodeRoutes() []route {
 	return []route{
 		{"/v1/shards", shownInTenant, []method{
-			{"GET", a.listShards}, {"POST", withClientTimeout(a.splitShard)},
+			{"GET", a.sized(a.listShards)}, {"POST", withClientTimeout(a.splitShard)},
 		}},
 		{shardRoute + "{shard}", ofCluster, []method{{"PATCH", withClientTimeout(a.moveShard)}}},
 		{"/v1/shards/merge", ofCluster, []method{{"POST", withClientTimeout(a.mergeShard)}}},
 		{"/v1/nodes", shownInTenant, []method{
-			{"GET", a.listNodes}, {"POST", withClientTimeout(a.addNode)},
+			{"GET", a.sized(a.listNodes)}, {"POST", withClientTimeout(a.addNode)},
 		}},
 		{nodeRoute + "{node}", shownInTenant, []method{
 			{"GET", withClientTimeout(a.getNode)},

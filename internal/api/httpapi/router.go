@@ -42,7 +42,7 @@ func (a *api) routes(opts Options) []route {
 			{"PUT", a.writing(a.putKey)},
 			{"DELETE", a.writing(a.deleteKey)},
 		}},
-		{"/v1/folders", inTenant, []method{{"GET", a.reading(a.listFolder)}}},
+		{"/v1/folders", inTenant, []method{{"GET", a.reading(a.counted(a.listFolder))}}},
 		{txnRoute, inTenant, []method{{"POST", a.writing(a.txn)}}},
 		{watchRoute, inTenant, []method{{"GET", a.orAt(1, watches.watch)}}},
 		{watchRoute + "/{name}" + progressSuffix, inTenant, []method{
@@ -61,7 +61,7 @@ func (a *api) routes(opts Options) []route {
 		{"/v1/history", inTenant, []method{{"GET", a.orAt(0, a.history)}}},
 		{"/v1/undo", inTenant, []method{{"GET", a.undo}, {"POST", a.undo}}},
 		{"/v1/undo/writes", inTenant, []method{{"GET", a.undoWrites}, {"POST", a.addUndoWrites}}},
-		{"/v1/status", inTenant, []method{{"GET", a.status}}},
+		{"/v1/status", inTenant, []method{{"GET", a.sized(a.status)}}},
 
 		{"/", anyTenant, []method{{"GET", a.index}}},
 		{readRoute + "{key}", inTenant, []method{{"GET", a.reading(a.originalRead)}}},
@@ -82,8 +82,8 @@ func (a *api) optionalRoutes(opts Options) (routes []route) {
 	}
 	if opts.Maintainer != nil {
 		routes = append(routes, route{"/v1/alarms", inTenant, []method{
-			{"GET", cluster.listAlarms}, {"DELETE", cluster.clearAlarms},
-		}}, route{"/v1/cluster", inTenant, []method{{"GET", cluster.cluster}}})
+			{"GET", a.sized(cluster.listAlarms)}, {"DELETE", cluster.clearAlarms},
+		}}, route{"/v1/cluster", inTenant, []method{{"GET", a.sized(cluster.cluster)}}})
 	}
 	if opts.Nodes != nil {
 		routes = append(routes, cluster.nodeRoutes()...)
@@ -96,16 +96,17 @@ func (a *api) optionalRoutes(opts Options) (routes []route) {
 		routes = append(routes, (&backupAPI{a, opts.Backups}).backupRoutes()...)
 	}
 	if opts.Meter != nil {
-		routes = append(routes, route{"/v1/slow", inTenant, []method{{"GET", a.slow}}},
-			route{"/v1/top", inTenant, []method{{"GET", a.top}}})
+		routes = append(routes, route{"/v1/slow", inTenant, []method{{"GET", a.sized(a.slow)}}},
+			route{"/v1/top", inTenant, []method{{"GET", a.sized(a.top)}}})
 	}
 	if opts.Samples != nil {
-		routes = append(routes,
-			route{"/v1/samples", ofCluster, []method{{"GET", a.listSamples(opts.Samples)}}})
+		routes = append(routes, route{"/v1/samples", ofCluster, []method{
+			{"GET", a.sized(a.listSamples(opts.Samples))},
+		}})
 	}
 	if opts.Events != nil {
 		routes = append(routes,
-			route{"/v1/events", ofCluster, []method{{"GET", a.listEvents(opts.Events)}}})
+			route{"/v1/events", ofCluster, []method{{"GET", a.sized(a.listEvents(opts.Events))}}})
 	}
 	if opts.Profiles != nil {
 		routes = append(routes, route{pprofRoute, ofCluster, []method{

@@ -34,7 +34,7 @@ func (a *clusterAPI) changeShard(
 	change func(ctx context.Context, at []byte) (kv.ShardChange, error),
 ) error {
 	var j kvjson.ShardStart
-	if err := readLongJSON(w, r, &j, borderBodyBytesMax); err != nil {
+	if err := a.readLongJSON(w, r, &j, borderBodyBytesMax); err != nil {
 		return err
 	}
 	start, err := j.Decode()

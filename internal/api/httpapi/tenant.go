@@ -23,7 +23,9 @@ type tenantAPI struct{ *api }
 
 func (a *tenantAPI) tenantRoutes() []route {
 	return []route{
-		{"/v1/tenants", ofCluster, []method{{"GET", a.listTenants}, {"POST", a.createTenant}}},
+		{"/v1/tenants", ofCluster, []method{
+			{"GET", a.sized(a.listTenants)}, {"POST", a.createTenant},
+		}},
 		{tenantRoute + "{id}", inPath, []method{
 			{"GET", a.getTenant}, {"PATCH", a.patchTenant}, {"DELETE", a.deleteTenant},
 		}},
@@ -34,7 +36,7 @@ func (a *tenantAPI) tenantRoutes() []route {
 // createTenant handles POST /v1/tenants.
 func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.TenantRequest
-	err := readLongJSON(w, r, &j, tenantBytesMax)
+	err := a.readLongJSON(w, r, &j, tenantBytesMax)
 	if err != nil {
 		return err
 	}
@@ -121,7 +123,7 @@ func (a *tenantAPI) patchTenant(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.TenantChange
 	name, err := nameOf(r, tenantRoute)
 	if err == nil {
-		err = readLongJSON(w, r, &j, tenantBytesMax)
+		err = a.readLongJSON(w, r, &j, tenantBytesMax)
 	}
 	if err != nil {
 		return err

@@ -24,11 +24,11 @@ func (a *userAPI) userRoutes() []route {
 	return []route{
 		{"/v1/auth", ofCluster, []method{{"GET", a.getAuth}, {"PUT", a.putAuth}}},
 		{"/v1/auth/token", anyTenant, []method{{"POST", a.postToken}, {"DELETE", a.deleteToken}}},
-		{"/v1/auth/user", ofCluster, []method{{"GET", a.getSelf}}},
+		{"/v1/auth/user", ofCluster, []method{{"GET", a.sized(a.getSelf)}}},
 		{"/v1/auth/export", ofCluster, []method{{"GET", a.counted(a.exportUsers)}}},
 		{"/v1/users", ofCluster, []method{{"GET", a.counted(a.listUsers)}}},
 		{userRoute + "{name}", ofCluster, []method{
-			{"GET", a.getUser},
+			{"GET", a.sized(a.getUser)},
 			{"PUT", a.putUser},
 			{"PATCH", a.patchUser},
 			{"DELETE", a.deleteUser},
