@@ -197,6 +197,14 @@ func (c *catchUp) run(h *Hub) {
 		c.target = max(c.target, g.pos)
 	}
 	c.start(h, c)
+	c.joinIfDone()
+}
+
+// joinIfDone lets watches join their group that lack nothing, since no response may come.
+func (c *catchUp) joinIfDone() {
+	if c.pos >= c.target && !c.isLeaderless() {
+		c.take(c.pos, nil)
+	}
 }
 
 // narrow limits the next requests to the ranges of the watches. It returns the revision up to
@@ -241,6 +249,7 @@ func (c *catchUp) take(after kv.Revision, events []kv.Event) {
 	if !c.closed && c.index.size < c.narrowed {
 		if from := c.narrow(); from > c.pos {
 			c.seek(from)
+			c.joinIfDone()
 		}
 	}
 }
@@ -270,6 +279,7 @@ func (c *catchUp) split() {
 func (c *catchUp) skipTo(rev kv.Revision) {
 	c.target = max(c.target, rev+1) // the watches join their group at the next response
 	c.seek(max(rev, c.narrow()))
+	c.joinIfDone()
 }
 
 // end implements owner.

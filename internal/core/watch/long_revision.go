@@ -40,7 +40,7 @@ func (r *reader) awaitsTurn() bool {
 // are too many ends as compacted, so that its client lists again. The others catch up without it.
 func (r *reader) relieve(rev kv.Revision) {
 	h := r.hub
-	wanted := r.weigh()
+	wanted := r.weigh(rev)
 	if !r.isOverfull() {
 		return
 	}
@@ -51,7 +51,7 @@ func (r *reader) relieve(rev kv.Revision) {
 		if !isAlone && !h.cfg.Bounds.exceeds(wanted[w], w.req.PrevKV) {
 			return false
 		}
-		end := kv.WatchResponse{ID: w.id, Compacted: max(rev, w.position()) + 1, TooLong: true}
+		end := kv.WatchResponse{ID: w.id, Compacted: max(rev, w.position()+1) + 1, TooLong: true}
 		h.deliver(w.stream, Delivery{Response: end})
 		h.drop(w)
 		return true
@@ -72,9 +72,9 @@ func (r *reader) relieve(rev kv.Revision) {
 	}
 }
 
-// weigh returns the bytes of the pending events that each watch wants. A catch-up, which no watch
-// joins later, drops those that none wants.
-func (r *reader) weigh() map[*watch]int {
+// weigh returns the bytes that each watch wants of a revision. A catch-up, which no watch joins
+// later, drops the pending events that none wants.
+func (r *reader) weigh(rev kv.Revision) map[*watch]int {
 	wanted := map[*watch]int{}
 	_, isCatchUp := r.owner.(*catchUp)
 	for _, c := range r.cursors {
@@ -85,6 +85,7 @@ func (r *reader) weigh() map[*watch]int {
 				switch {
 				case !w.wants(&bare):
 					return
+				case e.KV.ModRevision != rev:
 				case w.req.PrevKV:
 					wanted[w] += eventSize(&e.Event)
 				default:

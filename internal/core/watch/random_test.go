@@ -37,7 +37,7 @@ type world struct {
 	unread StreamID
 	// starved are the streams that wait for memory.
 	starved []StreamID
-	counts  struct{ events, progresses, takenBack int }
+	counts  struct{ events, progresses, takenBack, tooLong int }
 }
 
 // stored is what the shards have: all events, what each replica has closed, and the compacted
@@ -72,6 +72,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 	b.BatchBytesMax = 300 + rng.IntN(2000)
 	b.RecentBytesMax, b.CatchUpsMax = rng.IntN(4000), 1+rng.IntN(3)
 	b.PassWatchesMax = 1 + rng.IntN(8)
+	if seed%5 == 4 { // some revisions are too long, and all come in parts
+		b.RevisionBytesMax = (2 + int(seed/5%8)) * eventBytes
+	}
 	w := &world{
 		t: t, rng: rng, now: wire.Instant(time.Hour), current: 1,
 		stored: stored{closed: map[[2]uint64]kv.Revision{}}, queues: map[StreamID][]Delivery{},
@@ -109,7 +112,7 @@ func (w *world) key() []byte { return []byte{byte('a' + w.rng.IntN(12))} }
 
 func (w *world) write() {
 	w.current += kv.Revision(1 + w.rng.IntN(2))
-	for sub := range 1 + w.rng.IntN(3) {
+	for sub := range 1 + w.rng.IntN(3+w.hub.cfg.Bounds.RevisionBytesMax/eventBytes) {
 		e := wire.ShardEvent{Sub: uint32(sub)}
 		e.KV = kv.KeyValue{Key: w.key(), ModRevision: w.current}
 		if e.Deleted = w.rng.IntN(3) == 0; !e.Deleted {
@@ -235,11 +238,17 @@ func (w *world) poll(snd Send) *wire.EventBatch {
 		w.closed[at] += kv.Revision(w.rng.Int64N(int64(w.current-w.closed[at]) + 1))
 	}
 	walked, walkedMax := 0, 1+w.rng.IntN(40)
-	batch, bytes := &wire.EventBatch{UpTo: req.After}, 0
+	w.closed[at] = max(w.closed[at], req.From.Revision)
+	batch, bytes := &wire.EventBatch{UpTo: req.After, From: req.From}, 0
 	for _, e := range w.history {
 		rev := e.KV.ModRevision
-		if rev <= req.After || rev > w.closed[at] {
+		if rev <= req.After || rev > w.closed[at] ||
+			rev == req.From.Revision && e.Sub < req.From.Sub {
 			continue
+		}
+		if w.hub.cfg.Bounds.RevisionBytesMax > 0 && rev == batch.UpTo && w.rng.IntN(2) == 0 {
+			batch.UpTo, batch.Next = rev-1, wire.EventPosition{Revision: rev, Sub: e.Sub}
+			return batch
 		}
 		if walked++; (bytes >= int(req.BytesMax) || walked > walkedMax) && rev > batch.UpTo {
 			return batch
@@ -313,6 +322,9 @@ func (w *world) check(on StreamID, resp *kv.WatchResponse) {
 		if e.listening = false; e.upTo+1 >= resp.Compacted {
 			w.t.Fatalf("a watch that has %v ends at a compaction to %v", e.upTo, resp.Compacted)
 		}
+		if resp.TooLong {
+			w.checkTooLong(e)
+		}
 		return
 	}
 	for i := range resp.Events {
@@ -332,14 +344,33 @@ func (w *world) check(on StreamID, resp *kv.WatchResponse) {
 	w.complete([2]uint64{uint64(on), uint64(resp.ID)}, e, resp.Revision)
 }
 
+// checkTooLong checks that a watch does not end for the events of others.
+func (w *world) checkTooLong(e *expected) {
+	w.counts.tooLong++
+	bytes := 0
+	for _, event := range w.history {
+		if e.req.PrevKV {
+			event.Prev = &kv.KeyValue{Key: event.KV.Key}
+		}
+		if event.KV.ModRevision > e.upTo && e.wants(&event.Event) {
+			bytes += eventSize(&event.Event)
+		}
+	}
+	if !w.hub.cfg.Bounds.exceeds(bytes, e.req.PrevKV) {
+		w.t.Fatalf("the watch %+v ends, and lacks only %d bytes", e.req, bytes)
+	}
+}
+
+func (e *expected) wants(event *kv.Event) bool {
+	filtered := e.req.NoPut && !event.Deleted || e.req.NoDelete && event.Deleted
+	return !filtered && event.KV.ModRevision >= e.from && e.req.Contains(event.KV.Key)
+}
+
 // complete checks that a watch got all events up to a revision, in order.
 func (w *world) complete(id [2]uint64, e *expected, upTo kv.Revision) {
 	var want []kv.Event
 	for i := range w.history {
-		event := &w.history[i].Event
-		rev := event.KV.ModRevision
-		filtered := e.req.NoPut && !event.Deleted || e.req.NoDelete && event.Deleted
-		if rev >= e.from && rev <= upTo && !filtered && e.req.Contains(event.KV.Key) {
+		if event := &w.history[i].Event; event.KV.ModRevision <= upTo && e.wants(event) {
 			want = append(want, *event)
 		}
 	}
@@ -446,7 +477,7 @@ func (w *world) finish() {
 // Whatever happens, each watch gets each event of its range once, in order and in whole
 // revisions, from its start on.
 func TestRandomWorlds(t *testing.T) {
-	told, progress, takenBack := 0, 0, 0
+	told, progress, takenBack, tooLong := 0, 0, 0, 0
 	worlds := uint64(100)
 	if testing.Short() {
 		worlds = 50
@@ -480,10 +511,10 @@ func TestRandomWorlds(t *testing.T) {
 			}
 		})
 		told, progress = told+w.counts.events, progress+w.counts.progresses
-		takenBack += w.counts.takenBack
+		takenBack, tooLong = takenBack+w.counts.takenBack, tooLong+w.counts.tooLong
 	}
-	if told < 1000 || progress < 100 || takenBack < 100 {
-		t.Errorf("only %d events and %d answers for progress were told, and %d taken back",
-			told, progress, takenBack)
+	if told < 1000 || progress < 100 || takenBack < 100 || tooLong < 20 {
+		t.Errorf("only %d events, %d answers for progress, %d taken back and %d too long",
+			told, progress, takenBack, tooLong)
 	}
 }
