@@ -16,8 +16,8 @@ import (
 type durable struct {
 	// begun and ended count commits, before and after they are applied.
 	begun, ended atomic.Uint64
-	// unflushed is roughly the size of the commits since the start of the last flush,
-	// flushing the size of those that it writes.
+	// unflushed is roughly the size of the commits that no flush has taken, flushing the size of
+	// those that one writes.
 	unflushed, flushing atomic.Int64
 	// asked is set from when a commit has asked for an early flush until a flush ends.
 	asked atomic.Bool
@@ -28,8 +28,12 @@ type durable struct {
 	flushed uint64
 }
 
-// flushBegins and flushEnds are called alternately by Pebble.
-func (d *durable) flushBegins() { d.flushing.Store(d.unflushed.Swap(0)) }
+// flushBegins and flushEnds are called alternately by Pebble. A flush may begin late, and leaves
+// out what the next memtable has got since.
+func (d *durable) flushBegins(info pebble.FlushInfo) {
+	d.flushing.Store(min(d.unflushed.Load(), int64(info.InputBytes)))
+	d.unflushed.Add(-d.flushing.Load())
+}
 
 func (d *durable) flushEnds() {
 	d.flushing.Store(0)

@@ -94,7 +94,7 @@ func (e *events) listener() *pebble.EventListener {
 		},
 		FlushBegin: func(info pebble.FlushInfo) {
 			e.onWork(true)
-			e.durable.flushBegins()
+			e.durable.flushBegins(info)
 			e.borders.flushBegins()
 			e.cuts.flushBegins(info)
 		},

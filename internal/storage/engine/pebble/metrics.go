@@ -9,8 +9,9 @@ import (
 // DiskUsage implements engine.Engine. It includes the memtables, since nothing may
 // prevent their flush.
 func (e *Engine) DiskUsage() (bytes, inUse int64) {
+	unflushed := e.durable.bytes() // first, or a flush that ends now would be in neither
 	m := e.db.Metrics()
-	used := filesBytes(m) + e.durable.bytes()
+	used := filesBytes(m) + unflushed
 	idle := unreferencedBytes(m) + m.BlobFiles.ObsoleteSize + m.BlobFiles.ZombieSize +
 		m.WAL.ObsoletePhysicalSize + m.Table.ObsoleteSize + m.Table.ZombieSize +
 		uint64(m.Compact.InProgressBytes) + // they take the place of other files
