@@ -16,10 +16,22 @@ import (
 
 // RemoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
-	if id == a.self.ID {
-		a.ownRemovals.Add(1)
-		defer a.ownRemovals.Add(-1)
+	if id != a.self.ID {
+		return a.removeNode(ctx, id)
 	}
+	a.ownRemovals.Add(1)
+	defer a.ownRemovals.Add(-1)
+	// The others cut this node off when they drop it, so their last answer may never come.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(a.working, cancel)()
+	if err := a.removeNode(ctx, id); !errors.Is(a.cause(), ErrRemoved) {
+		return err
+	}
+	return nil
+}
+
+func (a *clusterAdmin) removeNode(ctx context.Context, id kv.NodeID) error {
 	_, err := a.request(ctx, func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
 		return m.RequestLeave(id, r)
 	})

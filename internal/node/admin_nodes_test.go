@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/verdict"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/virtual"
 )
@@ -23,8 +26,8 @@ func testRemovedNodesAreStoppedAtOnce(t *testing.T) {
 		if err := c.nodes[i].RemoveNode(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		if !c.nodes[i].shards.Map().IsGone(id) {
-			t.Errorf("%v is still listed", id)
+		if err := c.nodes[2].RefreshMap(t.Context()); !c.nodes[2].shards.Map().IsGone(id) {
+			t.Errorf("%v is still listed: %v", id, err)
 		}
 		if err := <-c.nodes[i].Failed(); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%v ends with %v", id, err)
@@ -32,6 +35,30 @@ func testRemovedNodesAreStoppedAtOnce(t *testing.T) {
 		c.stop(i)
 		c.put(2, "after", id.String())
 	}
+}
+
+// A node waits in vain for an answer about its own removal, and then a peer refuses it as removed.
+func TestOwnRemovalEndsWithRefusal(t *testing.T) { virtual.Test(t, testOwnRemovalEndsWithRefusal) }
+
+func testOwnRemovalEndsWithRefusal(t *testing.T) {
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	n, answer := c.nodes[0], make(chan error, 1)
+	held := make(chan struct{})
+	n.threads.get()[0].inbox.put(input{run: func(wire.Instant, *worker.Worker) { <-held }})
+	go func() { answer <- n.RemoveNode(t.Context(), 1) }()
+	virtual.Wait(time.Millisecond)
+	handler{n}.Removed()
+	select {
+	case err := <-answer:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(100 * time.Millisecond):
+		t.Error("the client has no answer when the node closes its connection")
+	}
+	close(held)
+	<-n.Failed()
 }
 
 func TestFiveFoundersSurviveTwoFailures(t *testing.T) {

@@ -145,7 +145,7 @@ func TestDiskThatFillsUp(t *testing.T) {
 			_, _ = kv.Put(t.Context(), n, long)
 		})
 		isFull := func() bool { return n.Findings().Has(1, health.DiskFull) }
-		poll(t.Context(), pollPause, func() bool { return isFull() || n.cause.Load() != nil })
+		poll(t.Context(), pollPause, func() bool { return isFull() || n.cause() != nil })
 		if _, err := putAll(t.Context(), n, count, 1); !errors.Is(err, kv.ErrNoSpace) {
 			t.Fatalf("%s: a put gets %v", files, err)
 		}
@@ -310,9 +310,7 @@ func TestFailedEngineKeepsNobody(t *testing.T) {
 // ends with the reason.
 func TestStartWithFailedEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &Node{resources: &resources{failure: failure{
-			failed: make(chan error, 1), engineDown: make(chan struct{}),
-		}}}
+		n := &Node{resources: &resources{failure: newFailure("")}}
 		opened := make(chan error, 1)
 		go n.engineFailed(syscall.EIO)
 		if err := n.awaitOpened(opened); !errors.Is(err, syscall.EIO) {

@@ -1,10 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
@@ -15,8 +15,9 @@ type failure struct {
 	// path is the data directory.
 	path string
 	once sync.Once
-	// cause is the error, also after somebody has received it.
-	cause atomic.Pointer[error]
+	// working ends with the error as its cause.
+	working    context.Context
+	endWorking context.CancelCauseFunc
 	// failed holds the error until somebody receives it.
 	failed chan error
 	// engineDown is closed when the engine or a worker has failed, and may not answer any more.
@@ -26,11 +27,20 @@ type failure struct {
 	engineErr  error
 }
 
+func newFailure(path string) *failure {
+	f := &failure{path: path, failed: make(chan error, 1), engineDown: make(chan struct{})}
+	f.working, f.endWorking = context.WithCancelCause(context.Background())
+	return f
+}
+
+// cause returns the error, also after somebody has received it.
+func (f *failure) cause() error { return context.Cause(f.working) }
+
 // fail stops the node with an error. The first error counts, as it may cause the
 // others.
 func (f *failure) fail(err error) {
 	f.once.Do(func() {
-		f.cause.Store(&err)
+		f.endWorking(err)
 		f.failed <- datadir.ExplainDisk(f.path, err)
 	})
 }

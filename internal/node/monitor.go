@@ -109,7 +109,7 @@ func (m *monitor) measure() *health.Measured {
 	in.Disks[health.LogDisk] = n.disks.log.measure(log)
 	in.Disks[health.EngineDisk] = n.disks.engine.measure(health.Writes{})
 	for _, t := range n.threads.get() {
-		if n.cause.Load() == nil { // else the workers may have ended
+		if n.cause() == nil { // else the workers may have ended
 			in.Stuck = max(in.Stuck, t.sincePass())
 		}
 	}

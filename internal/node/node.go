@@ -78,9 +78,7 @@ func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 	n := newNode(&resources{
 		cfg: cfg, log: cfg.Logger, dir: dir,
 		measured: newMeasured(), stopped: make(chan struct{}),
-		failure: failure{
-			path: dir.Path, failed: make(chan error, 1), engineDown: make(chan struct{}),
-		},
+		failure: newFailure(dir.Path),
 	})
 	if !isNew {
 		n.waitForRoomAtStart(ctx)

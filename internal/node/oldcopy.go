@@ -69,7 +69,7 @@ func (t *thread) publishOldCopy() {
 	t.node.isOldCopy.Store(isOld)
 	if isOld {
 		t.markOldCopy()
-	} else if t.node.cause.Load() == nil {
+	} else if t.node.cause() == nil {
 		_ = t.node.dir.UnmarkOldCopy() // a mark that stays only refuses an undo
 	}
 }
@@ -109,12 +109,11 @@ const outvoteTimeout = 10 * timing.Commit
 // that works without it, and room for a second directory, it returns their peer addresses. The
 // caller may then set the directory aside, and join them. Otherwise it returns nil.
 func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
-	cause := n.cause.Load()
-	if cause == nil || !errors.Is(*cause, replica.ErrDiverged) ||
-		n.cfg.Durability == DurabilityMemory {
+	cause := n.cause()
+	if !errors.Is(cause, replica.ErrDiverged) || n.cfg.Durability == DurabilityMemory {
 		return nil
 	}
-	n.monitor.announce(*cause)
+	n.monitor.announce(cause)
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timers.Duration(outvoteTimeout))
 	defer cancel()
 	err := aside.CheckRoomForDirectory(n.dir, n.space.storage().InUseBytes)
@@ -143,7 +142,7 @@ func (n *Node) OutvotedBy(ctx context.Context) (peers []string) {
 // forgetOldCopy removes the mark that an earlier start has left, once the node has caught up.
 func (n *Node) forgetOldCopy() {
 	if n.dir.IsOldCopy() && poll(n.stopping, pollPause, n.hadReplicas.Load) &&
-		n.cause.Load() == nil && !n.isOldCopy.Load() {
+		n.cause() == nil && !n.isOldCopy.Load() {
 		_ = n.dir.UnmarkOldCopy() // a mark that stays only refuses an undo
 	}
 }

@@ -56,7 +56,7 @@ type resources struct {
 	stopping context.Context
 	stop     context.CancelFunc
 	stopped  chan struct{}
-	failure
+	*failure
 }
 
 // Standing implements kv.Maintainer.

@@ -42,9 +42,9 @@ const (
 // seconds after the transfers, even if the disk does not answer any more.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
-		if cause := n.cause.Load(); cause != nil {
-			n.log.Info(event.Stops+" by itself", event.Node, "cause", *cause)
-			n.monitor.announce(*cause)
+		if cause := n.cause(); cause != nil {
+			n.log.Info(event.Stops+" by itself", event.Node, "cause", cause)
+			n.monitor.announce(cause)
 		} else {
 			n.log.Info(event.Stops, event.Node)
 		}
