@@ -155,6 +155,7 @@ func (k *mapKeeper) run() {
 			k.maintain()
 			maintainDue = sched.Beat(maintainPause)
 		case <-changed:
+			k.rebalancer.follow()
 		case <-drainDue:
 		case <-k.stopping.Done():
 		}

@@ -51,6 +51,14 @@ type clusterControl interface {
 	changeMap(context.Context, func(*placement.Map) (placement.Map, error)) error
 }
 
+// follow shows a new map to the planner. Only mapKeeper calls it.
+func (p *rebalancer) follow() {
+	if p.planner != nil {
+		m := p.cluster.namedMap()
+		p.planner.Follow(p.cfg.hooks.clock(), &m)
+	}
+}
+
 // step does the next step, if one is due. Only mapKeeper calls it.
 func (p *rebalancer) step(ctx context.Context) {
 	standing := p.cluster.Standing()

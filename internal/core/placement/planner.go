@@ -155,6 +155,14 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	return none || can
 }
 
+// Follow records the moves that operators have made. Call it with each new map: a drain that is
+// begun and undone between two calls looks like such a move.
+func (p *Planner) Follow(now wire.Instant, m *Map) {
+	if p.hand.look(now, m) {
+		p.sizes = pastSizes{} // to make up for that move, copies may have to return
+	}
+}
+
 // Next returns the map with the next few moves, none if no change is needed. Call Look
 // first, with the same arguments. The moves of earlier maps may still be in progress.
 //
@@ -166,9 +174,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 		left, ok := p.replacedIn(now, id, r)
 		next.lost[id] = ok && left == 0 && known
 	}
-	if p.hand.look(now, m) {
-		p.sizes = pastSizes{} // to make up for that move, copies may have to return
-	}
+	p.Follow(now, m)
 	next.followTargets() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
