@@ -18,7 +18,7 @@ const huntSeeds = 300
 // and still tries all seeds if it must.
 var huntFrom = map[mutant.Mutant]uint64{
 	mutant.SkipLeaseCheck: 18, mutant.PromiseNothing: 100, mutant.RenewAfterTransfer: 141,
-	mutant.ForgetVote: 11, mutant.AnswerBeforeRecord: 25, mutant.NoTombstone: 190,
+	mutant.ForgetVote: 11, mutant.AnswerBeforeRecord: 25, mutant.NoTombstone: 19,
 	mutant.RenewUnlogged: 22, mutant.EndUnclosed: 26, mutant.ForgetFloor: 63,
 	mutant.KeepOverlay: 28,
 }

@@ -27,8 +27,12 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 	case mutant.ServeBeforeTerm, mutant.KeepOverlay:
 		cfg.Load.Think = 5 * time.Millisecond
 	case mutant.AnswerBeforeRecord, mutant.NumberBeforePrepare, mutant.PrepareBeforeApply,
-		mutant.ReadPastLock, mutant.ClosePastLock, mutant.NoTombstone:
+		mutant.ReadPastLock, mutant.ClosePastLock:
 		cfg.Shape.Shards, cfg.Load.Think, cfg.Load.Keys = 3, 10*time.Millisecond, 6
+		cfg.Load.Bankers, cfg.Load.Listers, cfg.Load.Counters = 3, 2, 1
+	case mutant.NoTombstone: // each shard has a node, so a cut link keeps a prepare from one only
+		cfg.Shape = Shape{Nodes: 5, Workers: 1, Shards: 5, Replicas: 1}
+		cfg.Load.Think, cfg.Load.Keys = 10*time.Millisecond, 20
 		cfg.Load.Bankers, cfg.Load.Listers, cfg.Load.Counters = 3, 2, 1
 	case mutant.ReadHalfCleared, mutant.CloseHalfCleared, mutant.WriteHalfCleared:
 		cfg.Shape.Shards, cfg.Load.Think, cfg.Load.Keys = 1, 5*time.Millisecond, 12
@@ -77,7 +81,6 @@ func huntFaults(m mutant.Mutant) Faults {
 	case mutant.NoTombstone:
 		return Faults{
 			Strikes: Strikes{AtStep: often / 4, At: StepFault{stepPrepare, false, sever}},
-			Odds:    Odds{Lag: 0.1},
 		}
 	case mutant.ExpireEarly, mutant.ForgetFloor:
 		return Faults{Crash: seldom, Handover: seldom}
