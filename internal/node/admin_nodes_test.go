@@ -54,8 +54,8 @@ func testOwnRemovalEndsWithRefusal(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(100 * time.Millisecond):
-		t.Error("the client has no answer when the node closes its connection")
+	case <-time.After(patience):
+		t.Error("the client gets no answer")
 	}
 	close(held)
 	<-n.Failed()

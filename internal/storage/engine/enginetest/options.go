@@ -43,15 +43,18 @@ func (f Files) testTablesMax(t *testing.T) {
 	e, err := f.Open(dir, engine.Options{TablesMax: most})
 	noError(t, err)
 	defer func() { noError(t, e.Close()) }()
-	for i := range tables {
-		commit(t, e, func(b engine.Batch) { noError(t, b.Set([]byte{3, byte(i)}, []byte{1})) })
+	// Compactions move these tables as they are. But while one is slow, RocksDB merges the newest.
+	var keys [][]byte
+	for i := 0; i < tables || countTables(dir) < tables; i++ {
+		if i == 10*tables {
+			t.Fatalf("there are only %d tables", countTables(dir))
+		}
+		keys = append(keys, []byte{3, byte(i >> 8), byte(i)})
+		commit(t, e, func(b engine.Batch) { noError(t, b.Set(keys[i], []byte{1})) })
 		noError(t, e.Flush())
 	}
-	if n := countTables(dir); n < tables {
-		t.Fatalf("there are only %d tables", n)
-	}
-	for i := range tables {
-		_, err := e.Get([]byte{3, byte(i)})
+	for _, key := range keys {
+		_, err := e.Get(key)
 		noError(t, err)
 	}
 	if _, err := os.ReadDir(openFiles); err != nil {
