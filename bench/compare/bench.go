@@ -28,7 +28,7 @@ type bench struct {
 func newBench(o *options) (*bench, error) {
 	b := &bench{options: o}
 	b.shape = &load.Shape{
-		Keys:           load.NewKeys(o.shape.keys),
+		Keys:           load.NewKeys(o.shape.keys).Lengthen(o.shape.keyBytes),
 		ValueBytes:     o.shape.valueBytes,
 		PodValues:      o.shape.podValues,
 		Clients:        o.shape.clients,

@@ -66,6 +66,7 @@ type measured struct {
 // shape is what is asked, and by how many.
 type shape struct {
 	keys        int
+	keyBytes    int
 	versions    int
 	valueBytes  int
 	podValues   bool
@@ -100,7 +101,9 @@ func parse(args []string) (*options, error) {
 			"\n(default miruvor,etcd, or none with --commits)")
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
 		"put, put1, hot, skewed, watched, pods, get, sget, mixed, range, page,\n"+
-		"txn, txn5, txn128, counter, compact, churn, watch, idle;\n"+
+		"txn, txn5, txn128, counter, compact, churn, watch, idle,\n"+
+		"range-keys, range-old, range-old-keys, range-changed, range-newest, range-least,\n"+
+		"hash, watch-new, watch-old;\n"+
 		"v3-put and v1-put go through HTTP, and so on; by the command line:\n"+
 		strings.Join(slices.Sorted(maps.Keys(commandRows)), ", ")+"; by other programs:\n"+
 		strings.Join(slices.Sorted(maps.Keys(outsideRows)), ", "))
@@ -126,7 +129,8 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
 	f.IntVar(&o.linkMbit, "link-mbit", 0, "with --sizes, each node has a link of so many `Mbit/s`")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
-	f.IntVar(&o.shape.keys, "keys", 100_000, "`keys`, of 24 bytes")
+	f.IntVar(&o.shape.keys, "keys", 100_000, "`keys` in the store")
+	f.IntVar(&o.shape.keyBytes, "key-bytes", 24, "`bytes` of a key")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
 	f.IntVar(&o.shape.valueBytes, "value-bytes", 256, "`bytes` of a value")
 	f.BoolVar(&o.shape.podValues, "pod-values", false, "values are like pods, not random")
@@ -202,7 +206,7 @@ func (o *options) check() error {
 	}
 	if !slices.ContainsFunc(o.rows, func(row string) bool {
 		return !strings.HasPrefix(row, "benchmark") &&
-			(strings.Contains(row, "range") || strings.Contains(row, "page"))
+			(strings.Contains(row, "range") || strings.Contains(row, "page") || row == "watch-old")
 	}) {
 		o.shape.rangeKeys = 1 // so that any number of keys will do
 	}
@@ -219,6 +223,7 @@ func (o *options) check() error {
 		{"link-mbit", o.linkMbit, 0, 10_000},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
+		{"key-bytes", o.shape.keyBytes, 24, 1 << 19},
 		{"versions", o.shape.versions, 1, 10_000},
 		{"value-bytes", o.shape.valueBytes, 0, 1 << 20},
 		{"range-keys", o.shape.rangeKeys, 1, o.shape.keys - 1},

@@ -38,7 +38,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		Clients:      o.shape.clients,
 		Connections:  o.nodes * o.shape.perEndpoint,
 		Keys:         o.shape.keys,
-		KeyBytes:     len(load.NewKeys(1)[0]),
+		KeyBytes:     o.shape.keyBytes,
 		ValueBytes:   o.shape.valueBytes,
 		KillsLeader:  o.killsLeader,
 		PodValues:    o.shape.podValues,

@@ -21,6 +21,8 @@ type Client struct {
 	// web has a connection for each client of an API, to one of urls.
 	web  *http.Transport
 	urls []string
+	// fills has the revision before the first Fill, and that after each.
+	fills []int64
 }
 
 // User is the user of a tenant.
@@ -32,7 +34,7 @@ func NewClient(endpoints []string, perEndpoint int, shape *Shape, users ...User)
 	if len(users) == 0 {
 		users = []User{{}}
 	}
-	c := &Client{shape: shape, users: len(users)}
+	c := &Client{shape: shape, users: len(users), fills: []int64{0}}
 	c.web = &http.Transport{
 		TLSClientConfig: shape.TLS.Clone(), MaxIdleConnsPerHost: math.MaxInt, DisableCompression: true,
 	}

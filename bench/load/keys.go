@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 )
 
@@ -16,6 +17,17 @@ func NewKeys(count int) Keys {
 		keys[i] = fmt.Appendf(nil, "%016x-%07x", mix(uint64(i)), i)
 	}
 	slices.SortFunc(keys, slices.Compare)
+	return keys
+}
+
+// Lengthen appends text that does not compress to each key, until it has so many bytes.
+func (keys Keys) Lengthen(bytes int) Keys {
+	random := rand.New(rand.NewPCG(1, 0))
+	for i := range keys {
+		for len(keys[i]) < bytes {
+			keys[i] = append(keys[i], 'a'+byte(random.IntN(26)))
+		}
+	}
 	return keys
 }
 

@@ -88,9 +88,7 @@ func (c *Client) caller(
 ) func(context.Context, loadgen.Call) error {
 	sources := newSources(c.shape, w.Clients)
 	return func(ctx context.Context, call loadgen.Call) error {
-		var request Request
-		w.next(sources[call.Client], &request)
-		answer, err := c.callBy(ctx, w.API, call.Client, &request)
+		answer, err := c.callOnce(ctx, w, call.Client, sources[call.Client])
 		if err != nil {
 			if c.shape.CountsFailures && result.countFailure(err) {
 				result.LastFailure.Store(&err)
@@ -108,6 +106,15 @@ func (c *Client) caller(
 		}
 		return err
 	}
+}
+
+func (c *Client) callOnce(ctx context.Context, w *Workload, client int, s *source) (Answer, error) {
+	if w.ask != nil {
+		return Answer{}, w.ask(&query{s, c.clients[client%len(c.clients)], c.fills}, ctx)
+	}
+	var request Request
+	w.next(s, &request)
+	return c.callBy(ctx, w.API, client, &request)
 }
 
 // ownCPU returns the user and system time of this process.

@@ -2,6 +2,7 @@ package load
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"math"
@@ -31,11 +32,13 @@ type Workload struct {
 	compacts bool
 	// watched gives a run an audience.
 	watched bool
-	next    func(c *source, r *Request)
+	// next makes the request of a call. A workload without it may have ask, which is the call.
+	next func(c *source, r *Request)
+	ask  func(*query, context.Context) error
 }
 
 // IsIdle reports whether the workload sends nothing.
-func (w *Workload) IsIdle() bool { return w.next == nil }
+func (w *Workload) IsIdle() bool { return w.next == nil && w.ask == nil }
 
 // Shape is what all workloads share.
 type Shape struct {
@@ -144,11 +147,15 @@ func Workloads(s *Shape) []Workload {
 func Find(s *Shape, row string) (Workload, error) {
 	if api, rest, _ := strings.Cut(row, "-"); API(api) == V1 || API(api) == V3 {
 		w, err := Find(s, rest)
+		if w.ask != nil {
+			err = fmt.Errorf("%q: only gRPC carries the workload %s", row, rest)
+		}
 		w.Name, w.Title, w.API = row, "/"+api+": "+w.Title, API(api)
 		return w, err
 	}
 	name, rate, hasRate := strings.Cut(row, "@")
-	all := append(Workloads(s), Workload{Name: "idle", Title: "idle, for each second"})
+	idle := []Workload{{Name: "idle", Title: "idle, for each second"}}
+	all := slices.Concat(Workloads(s), queries(s), idle)
 	at := slices.IndexFunc(all, func(w Workload) bool { return w.Name == name })
 	if at < 0 {
 		return Workload{}, fmt.Errorf("no workload %q", name)
