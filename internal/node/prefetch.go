@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
@@ -29,6 +30,10 @@ type prefetcher struct {
 	passed int
 
 	mu sync.Mutex
+	// diskReads returns a count that grows when the process reads the disk. lastDiskReads is that
+	// count at the end of the last window with slow reads.
+	diskReads     func() int64
+	lastDiskReads int64
 	// These count the current window.
 	reads, slowReads, bytes int
 }
@@ -52,9 +57,21 @@ const (
 )
 
 func (r *resources) newPrefetcher() *prefetcher {
-	return &prefetcher{
+	p := &prefetcher{
 		total: &r.measured.prefetched, timeMax: cmp.Or(r.cfg.hooks.prefetchMax, prefetchMax),
+		diskReads: r.cfg.hooks.diskReads,
 	}
+	if p.diskReads == nil {
+		p.diskReads = blocksRead
+	}
+	return p
+}
+
+// blocksRead returns how many blocks the process has read from disks, and not from the page cache.
+func blocksRead() int64 {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for wrong arguments
+	return usage.Inblock
 }
 
 // timedRead is a read that has ended.
@@ -86,7 +103,13 @@ func (p *prefetcher) count(r timedRead) {
 	if p.reads < readsWindow {
 		return
 	}
-	p.slow.Store(p.slowReads >= slowToBegin || p.slow.Load() && p.slowReads >= slowToGoOn)
+	slow := p.slowReads >= slowToBegin || p.slow.Load() && p.slowReads >= slowToGoOn
+	if slow { // busy processors slow reads down too, and would then have twice as many
+		before := p.lastDiskReads
+		p.lastDiskReads = p.diskReads()
+		slow = p.lastDiskReads > before
+	}
+	p.slow.Store(slow)
 	p.meanBytes.Store(int64(p.bytes / p.reads))
 	p.reads, p.slowReads, p.bytes = 0, 0, 0
 }

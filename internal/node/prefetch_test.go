@@ -62,7 +62,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 	t.Parallel()
 	var disk farDisk
 	hooks := testHooks{fs: disk.files(), bounds: replica.DefaultBounds(), prefetchMax: patience}
-	hooks.bounds.LogKeepEntries = 5
+	hooks.bounds.LogKeepEntries, hooks.diskReads = 5, disk.reads.Load
 	// With one replica the leader can't change. A new one would have to notice the slow disk again.
 	c := newClusterOf(t, 2, Cluster{Replicas: 1}, Config{Durability: DurabilityOS, hooks: hooks})
 	c.awaitAll()
@@ -189,20 +189,25 @@ func (c *testCluster) watchFarValues() {
 	}
 }
 
-// TestPrefetchingFollowsTheReads: a few slow reads, as on a busy machine, don't begin it, and
-// it ends when reads are quick again.
+// TestPrefetchingFollowsTheReads: neither a few slow reads begin it, nor many that a busy machine
+// has made from memory. It ends when reads are quick again.
 func TestPrefetchingFollowsTheReads(t *testing.T) {
-	var p prefetcher
+	var fromDisk atomic.Int64
+	p := prefetcher{diskReads: fromDisk.Load}
 	for _, window := range []struct {
-		slow, bytes int
-		want        bool
+		slow, bytes, fromDisk int
+		want                  bool
 	}{
-		{slowToBegin - 1, 100, false},
-		{readsWindow, 1 << 20, false}, // so long a value takes that time from memory, too
-		{slowToBegin, 100, true},
-		{slowToGoOn, 100, true},
-		{slowToGoOn - 1, 100, false},
+		{readsWindow, 100, 0, false},
+		{slowToBegin - 1, 100, 1, false},
+		{readsWindow, 1 << 20, 1, false}, // so long a value takes that time from memory, too
+		{slowToBegin, 100, 1, true},
+		{slowToGoOn, 100, 1, true},
+		{slowToGoOn - 1, 100, 1, false},
+		{slowToBegin, 100, 1, true},
+		{readsWindow, 100, 0, false},
 	} {
+		fromDisk.Add(int64(window.fromDisk))
 		for i := range readsWindow {
 			r := timedRead{took: time.Microsecond, bytes: window.bytes}
 			if i < window.slow {

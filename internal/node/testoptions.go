@@ -36,6 +36,8 @@ type testHooks struct {
 	sizesPause time.Duration
 	// prefetchMax replaces the constant: a busy machine reads less in that time.
 	prefetchMax time.Duration
+	// diskReads replaces the count of the operating system, for a disk that fs simulates.
+	diskReads func() int64
 	// closeMax replaces the constant: a busy machine looks like a disk that hangs.
 	closeMax time.Duration
 	// handoverMax replaces the two seconds: a busy machine looks like peers that hang.
