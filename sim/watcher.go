@@ -184,7 +184,7 @@ func (w *watcher) draw() kv.WatchRequest {
 	default:
 		req.From = kv.Revision(last + c.rng.Int64N(60))
 	}
-	req.Serializable = req.From%2 == 1
+	req.Serializable, req.AfterKnown = req.From%2 == 1, int64(req.From) > last
 	if c.chance(0.2) {
 		req.NoPut = c.chance(0.5)
 		req.NoDelete = !req.NoPut

@@ -22,6 +22,9 @@ type WatchRequest struct {
 	// Serializable lets a watch with From read the replicas' events while no leader answers. They
 	// are complete and in order, but a compaction may have removed them from other replicas.
 	Serializable bool
+	// AfterKnown tells that From is above the answer to a KnownRevisionRequest. The watch needs no
+	// history then, and may begin without asking a leader.
+	AfterKnown bool
 }
 
 // Event is one change of one key.

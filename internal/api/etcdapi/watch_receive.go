@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,9 +100,8 @@ func (r *watchReceiver) create(req *pb.WatchCreateRequest) error {
 		return r.reject(problem)
 	}
 	inner := watchRequest(req, keys)
-	if inner.From == 0 {
-		inner.From = current + 1
-	}
+	inner.From = cmp.Or(inner.From, current+1)
+	inner.AfterKnown = inner.From > current
 	w := &watch{
 		id: id, from: kv.Revision(req.StartRevision),
 		notify: req.ProgressNotify, fragment: req.Fragment, idle: true,

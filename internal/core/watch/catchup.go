@@ -77,14 +77,16 @@ func (h *Hub) enqueue(w *watch) *catchUp {
 	return c
 }
 
-// awaitBurst delays the long catch-up of a new watch if another of its class is running. A stream
-// creates its watches one by one, and each reads the node's revision between the time slices of
-// catch-ups. If these ran without a break, only a few watches would arrive to share the next.
-func (all *catchUps) awaitBurst(c *catchUp) {
+// awaitBurst delays the catch-up of a new watch if its stream has just begun another, or if it is
+// long and one of its class is running. A stream creates its watches one by one. If catch-ups ran
+// without a break, only a few watches would arrive to share the next.
+func (h *Hub) awaitBurst(c *catchUp, of *stream) {
 	isAlike := func(o *catchUp) bool { return o.class == c.class }
-	if c.class.tier > 0 && slices.ContainsFunc(all.running, isAlike) {
+	if of.hasMany() && h.now < of.burstUntil ||
+		c.class.tier > 0 && slices.ContainsFunc(h.catchUps.running, isAlike) {
 		c.notBefore = c.since + burstTime
 	}
+	of.burstUntil = h.now + burstTime
 }
 
 // wakeAt returns the end of the next delay, or other if that is earlier. 0 means never.

@@ -42,6 +42,8 @@ type longHistory struct {
 	keys [][]byte
 	// walked counts the entries of the history that were read, and sent the events among them.
 	walked, sent int
+	// asked counts the requests to the oracle.
+	asked int
 	// shared counts the events that were sent for several ranges at once.
 	shared int
 	// From burstAt on, unless that is 0, every other write is to the first key.
@@ -83,7 +85,7 @@ func (l *longHistory) answer(req *wire.Request) {
 	resp := &wire.Response{ID: req.ID}
 	switch poll := req.PollEvents; {
 	case poll == nil:
-		resp.Oracle = &wire.OracleResponse{Base: l.rev + 1}
+		resp.Oracle, l.asked = &wire.OracleResponse{Base: l.rev + 1}, l.asked+1
 	case poll.After < l.rev:
 		resp.EventBatch = l.read(poll)
 	default:
@@ -180,18 +182,41 @@ func TestFullStreamDoesNotRereadTheHistory(t *testing.T) {
 
 // A stream creates one watch for each time slice of the replica.
 func TestWatchesCreatedOneByOneShareCatchUps(t *testing.T) {
-	const watches, lag = 500, 3 * partEntries
-	l := newLongHistory(t)
-	req := kv.WatchRequest{Range: kv.PointRange(l.keys[0]), From: l.rev + 1 - lag}
-	for id := range kv.WatchID(watches) {
-		l.hub.Add(l.now, 1, id+1, req)
-		l.step()
-		l.hub.Consumed(l.now, 1, l.hub.streams[1].bytes)
+	const watches = 500
+	for _, lag := range []int{partEntries / 5, 3 * partEntries} {
+		l := newLongHistory(t)
+		req := kv.WatchRequest{Range: kv.PointRange(l.keys[0]), From: l.rev + 1 - kv.Revision(lag)}
+		for id := range kv.WatchID(watches) {
+			l.hub.Add(l.now, 1, id+1, req)
+			l.step()
+			l.hub.Consumed(l.now, 1, l.hub.streams[1].bytes)
+		}
+		l.run(false)
+		events, passes := int(l.hub.Load().Events), l.walked/lag
+		if events != watches*lag/historyKeys || passes > 10+groupNarrowMax || l.asked > watches/5 {
+			t.Errorf("lag %d: %d events in %d passes over the history, and %d requests to the oracle",
+				lag, events, passes, l.asked)
+		}
 	}
+}
+
+// A watch of new events joins its group at once, and a lone one from the past waits for no burst.
+func TestSingleWatchesBeginAtOnce(t *testing.T) {
+	l := newLongHistory(t)
+	watches := l.watchKeys()
 	l.run(false)
-	events, passes := l.hub.Load().Events, l.walked/lag
-	if events != watches*lag/historyKeys || passes > 10 {
-		t.Errorf("%d events in %d passes over the history", events, passes)
+	l.now += 2 * burstTime
+	asked := l.asked
+	l.hub.Add(l.now, 1, watches+1, kv.WatchRequest{From: l.rev + 1, AfterKnown: true})
+	if l.step(); l.asked != asked || l.hub.streams[1].watches[watches+1].state != synced {
+		t.Errorf("a watch of new events waits, after %d requests to the oracle", l.asked-asked)
+	}
+	l.hub.Add(l.now, 1, watches+2, kv.WatchRequest{From: l.rev - replayMax})
+	for range 3 {
+		l.step()
+	}
+	if got := l.got[watches+2]; got != replayMax+1 {
+		t.Errorf("a watch from the past has got %d events", got)
 	}
 }
 

@@ -168,6 +168,12 @@ func (h *Hub) Add(now wire.Instant, on StreamID, id kv.WatchID, req kv.WatchRequ
 		w.pos = req.From - 1
 		h.reportBegun(on, id, nil)
 	}
+	// Only the oracle knows whether a recovery has lost the events that the watch begins with.
+	isNearGap := s.tenant.shards.System.Gap.Hides(req.From, kv.RevisionMax)
+	if g := h.groups.byShards[w.span()]; g != nil && req.AfterKnown && !isNearGap {
+		h.start(w, min(w.pos, g.pos))
+		return
+	}
 	h.awaitRevision(w)
 }
 

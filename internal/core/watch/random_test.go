@@ -139,7 +139,7 @@ func (w *world) add() {
 	if w.rng.IntN(2) == 0 {
 		req.From = max(1, w.current+5-kv.Revision(w.rng.IntN(40)))
 	}
-	req.Serializable = w.lastID%3 != 0
+	req.Serializable, req.AfterKnown = w.lastID%3 != 0, req.From > w.current
 	on := StreamID(1 + w.rng.IntN(3))
 	w.watches[[2]uint64{uint64(on), uint64(w.lastID)}] = &expected{
 		req: req, from: req.From, listening: true,

@@ -33,6 +33,7 @@ type tenant struct {
 	// waiting are served by the next request. asked are the requests in flight, oldest first.
 	waiting revisionWaiters
 	asked   []*revisionRequest
+	askedAt wire.Instant
 	// leaderless is set if watches have stopped waiting for them.
 	leaderless bool
 	// checkGroups makes all groups advance to the revision of the next response. They
@@ -59,9 +60,15 @@ const askedMax = 3 * timing.PipelineDepth
 type revisionWaiters struct {
 	watches    []*watch
 	progresses []*progress
+	// patient counts the watches that are part of a burst: see awaitRevision.
+	patient int
 }
 
 func (q *revisionWaiters) empty() bool { return len(q.watches)+len(q.progresses) == 0 }
+
+func (q *revisionWaiters) isPatient() bool {
+	return q.patient > 0 && q.patient >= len(q.watches)+len(q.progresses)
+}
 
 // tenant returns the state of a tenant, which it creates if there is none.
 func (h *Hub) tenant(id kv.ShardID) *tenant {
@@ -74,10 +81,16 @@ func (h *Hub) tenant(id kv.ShardID) *tenant {
 }
 
 // awaitRevision makes a watch wait for a revision that is current after this call.
+//
+// Clients resume the watches of a stream one by one, and each would cost a round of heartbeats. So
+// these are patient: they wait for gatherTime after the last request.
 func (h *Hub) awaitRevision(w *watch) {
 	w.state = unsynced
 	t := w.stream.tenant
 	t.waiting.watches = append(t.waiting.watches, w)
+	if !w.begun && w.req.From != 0 && w.stream.hasMany() {
+		t.waiting.patient++
+	}
 	h.tenants.needs(t)
 }
 
@@ -87,11 +100,14 @@ func (h *Hub) askOracles() {
 	h.tenants.due = slices.DeleteFunc(h.tenants.due, func(o *tenant) bool {
 		switch {
 		case o.waiting.empty() && !o.checkGroups:
+		case o.waiting.isPatient() && h.now < o.askedAt+gatherTime:
+			h.effects.WakeAt = wire.Earlier(h.effects.WakeAt, o.askedAt+gatherTime)
+			return false
 		case len(o.asked) == 0:
 			h.askOracle(o)
 		case o.waiting.empty(), !pipelines, len(o.asked) >= askedMax: // due again after a response
 		default:
-			if next := o.asked[len(o.asked)-1].sentAt + wire.Instant(gap); h.now < next {
+			if next := o.askedAt + wire.Instant(gap); h.now < next {
 				h.effects.WakeAt = wire.Earlier(h.effects.WakeAt, next)
 				return false
 			}
@@ -109,7 +125,7 @@ func (h *Hub) askOracle(o *tenant) {
 		Request: wire.Request{Oracle: &wire.OracleRequest{}},
 		Done:    func(now wire.Instant, resp *wire.Response) { h.receiveOracle(now, o, q, resp) },
 	}
-	o.waiting, o.asked = revisionWaiters{}, append(o.asked, q)
+	o.waiting, o.asked, o.askedAt = revisionWaiters{}, append(o.asked, q), h.now
 	h.rpc.Do(h.now, &q.call)
 }
 
@@ -157,8 +173,9 @@ func (h *Hub) serveWaiters(o *tenant, asked revisionWaiters, current kv.Revision
 }
 
 // start lets a new or paused watch read its events. current is a revision that was
-// current after the watch was added or paused, unless it is or was leaderless. start ends a watch
-// that needs compacted events: a replica that lags may not know of the compaction.
+// current after the watch was added or paused, unless it is AfterKnown, or is or was leaderless.
+// start ends a watch that needs compacted events: a replica that lags may not know of the
+// compaction.
 func (h *Hub) start(w *watch, current kv.Revision) {
 	w.syncedAt = current
 	switch gap := w.stream.tenant.shards.System.Gap; {
@@ -181,7 +198,7 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
 		w.reader.advanceTo(current)
 	case isNew:
-		h.catchUps.awaitBurst(h.enqueue(w))
+		h.awaitBurst(h.enqueue(w), w.stream)
 	default:
 		h.enqueue(w)
 	}

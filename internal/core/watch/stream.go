@@ -1,6 +1,9 @@
 package watch
 
-import "github.com/miruvor/miruvor/internal/kv"
+import (
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
 
 // stream is a client's watches, whose events share a queue.
 type stream struct {
@@ -24,6 +27,8 @@ type stream struct {
 	overflow        overflow
 	// progress are the unanswered progress requests, in order.
 	progress []*progress
+	// burstUntil is burstTime after the last of its new watches that had to catch up.
+	burstUntil wire.Instant
 }
 
 func (s *stream) add(w *watch) {
@@ -172,3 +177,6 @@ func (h *Hub) endCompacted(w *watch, floor kv.Revision) {
 	h.deliver(w.stream, Delivery{Response: kv.WatchResponse{ID: w.id, Compacted: floor}})
 	h.drop(w)
 }
+
+// hasMany reports whether the stream has so many watches that a new one is likely part of a burst.
+func (s *stream) hasMany() bool { return len(s.watches) > groupNarrowMax }
