@@ -58,6 +58,9 @@ type historyPart struct {
 	reader                     engine.Reader
 	visit                      func(Event) (bytes int, err error)
 	entriesLeft, events, bytes int
+	// scanned counts the entries of the scan. hits counts its revisions with events, and hitEntries
+	// all entries of these.
+	scanned, hits, hitEntries int
 }
 
 // Next reads a part, and advances the position. visit owns each event, and returns how much it
@@ -66,10 +69,13 @@ func (it *HistoryIter) Next(r engine.Reader, visit func(Event) (bytes int, err e
 	*it.Backoff = max(*it.Backoff-1, 0)
 	p := historyPart{HistoryIter: it, reader: r, visit: visit, entriesLeft: max(it.EntriesMax, 1)}
 	err := p.scan(min(it.UpTo, cmp.Or(it.ScanTo, it.UpTo)))
-	if err != nil || it.After == it.UpTo || !p.shouldSeek() {
+	if err != nil || it.After == it.UpTo || p.bytes >= p.BytesMax/2 {
 		return err
 	}
-	return p.seek()
+	if saved := p.savedBySeeks(); saved > 0 {
+		return p.seek(p.keysMax(saved))
+	}
+	return nil
 }
 
 // entries iterates over the index from the position up to and including a revision, for all keys.
@@ -95,7 +101,7 @@ func (it *HistoryIter) skipTo(rev kv.Revision) {
 
 // scan reads the index up to and including a revision, or until the part is full.
 func (p *historyPart) scan(upTo kv.Revision) error {
-	last := p.After
+	last, unhit, isHit := p.After, 0, false
 	for entry, err := range p.entries(p.reader, upTo) {
 		if err != nil {
 			return err
@@ -105,12 +111,20 @@ func (p *historyPart) scan(upTo kv.Revision) error {
 			if p.skipTo(last); full {
 				return nil
 			}
-			last = entry.rev
+			last, unhit, isHit = entry.rev, 0, false
 		} else if full && p.Inside {
 			p.From = Place{entry.rev, entry.sub}
 			return nil
 		}
-		if p.entriesLeft--; !p.Keys.Contains(entry.key) {
+		matches := p.Keys.Contains(entry.key)
+		if matches && !isHit {
+			p.hits, isHit = p.hits+1, true
+		}
+		p.entriesLeft, p.scanned, unhit = p.entriesLeft-1, p.scanned+1, unhit+1
+		if isHit {
+			p.hitEntries, unhit = p.hitEntries+unhit, 0
+		}
+		if !matches {
 			continue
 		}
 		event, err := entry.event(p.reader)
@@ -130,26 +144,30 @@ func (p *historyPart) scan(upTo kv.Revision) error {
 // seeksMax returns how many revisions a part seeks to at most.
 func (p *historyPart) seeksMax() int { return max(p.EntriesMax/4, seeksMin) }
 
-// shouldSeek reports whether seeking would find the next events at a lower cost than the scan has
-// found the last. It takes two seeks for each range, and two for each revision.
-func (p *historyPart) shouldSeek() bool {
-	seeks := 2 * (len(p.Keys) + p.seeksMax())
-	return p.events*seeks*cost.Seek < p.seeksMax()*p.EntriesMax && p.bytes < p.BytesMax/2
+// savedBySeeks estimates how much less the next events cost by seeks than by a scan, if the history
+// goes on as it was scanned. It takes two seeks for each range, and two for each revision. A
+// revision with an event is read whole either way, so long transactions leave little to save.
+func (p *historyPart) savedBySeeks() int {
+	if p.hits == 0 {
+		return p.seeksMax() * max(p.EntriesMax, 1)
+	}
+	revisions := min(p.seeksMax(), max(p.EntriesMax, p.seeksMax())*p.hits/p.hitEntries+1)
+	skipped := revisions * (p.scanned - p.hitEntries) / (p.hits + 1)
+	return skipped - 2*(len(p.Keys)+revisions)*cost.Seek
 }
 
 // keysMax returns how many keys seek may list. Each may cost a seek, and all of them should cost
-// less than the scan that they save.
-func (p *historyPart) keysMax() int {
+// less than what they save.
+func (p *historyPart) keysMax(saved int) int {
 	few := len(p.Keys) + seeksMin
 	if *p.Backoff > 0 {
 		return few
 	}
-	saved := p.seeksMax() * p.EntriesMax / (p.events + 1)
 	return few + min(saved/cost.Seek, listedParts*p.EntriesMax)
 }
 
 // seek reads on only at the revisions that wrote one of the keys, unless the keys are too many.
-func (p *historyPart) seek() error {
+func (p *historyPart) seek(keysMax int) error {
 	all := keyspace.VersionSpan(kv.Range{})
 	versions, err := p.reader.NewIter(all.Start, all.End)
 	if err != nil {
@@ -157,7 +175,7 @@ func (p *historyPart) seek() error {
 	}
 	defer func() { _ = versions.Close() }()
 	after := max(p.After, p.From.Revision-1)
-	keys, ok, err := keysWritten(versions, p.Keys, after, p.keysMax())
+	keys, ok, err := keysWritten(versions, p.Keys, after, keysMax)
 	if !ok {
 		*p.Backoff = cmp.Or(*p.Backoff, backoffParts)
 		return err

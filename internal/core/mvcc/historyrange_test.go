@@ -296,3 +296,31 @@ func TestHistoryIterSeeksWhereItPays(t *testing.T) {
 		}
 	}
 }
+
+// Where most revisions have an event, seeking skips nothing, however few of their entries match.
+func TestHistoryIterScansLongTransactions(t *testing.T) {
+	const revisions, each = 200, 100
+	e := memory.New()
+	b := e.NewBatch()
+	for rev := range revisions {
+		writes := make([]Write, each)
+		for i := range writes {
+			writes[i] = Write{Key: fmt.Appendf(nil, "%02d/%d", i, rev), Tombstone: true}
+		}
+		if err := Apply(b, nil, 1, kv.Revision(2+rev), writes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	it, spent := historyIter(1, 1+revisions, kv.PrefixRange([]byte("07/")), 1000, 1<<20), 0
+	for it.After < it.UpTo {
+		if _, err := nextEvents(pricedReader{e, &spent}, it); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if most := revisions * each * 105 / 100; spent > most {
+		t.Errorf("it costs %d, want at most %d", spent, most)
+	}
+}
