@@ -17,8 +17,9 @@ const (
 	// The engine's cache begins with room for the filters and indexes of its files, which every
 	// lookup reads: a part in storedPerIndex, and cacheBytesMin at least.
 	storedPerIndex = 64
-	// blocksPatience lets the caches of newest versions fill first, and take the reads away.
-	blocksPatience = 9
+	// blocksPatience lets the caches of newest versions fill first, and take the reads away. They
+	// take none that go to the past, so pastPatience only passes over a single burst.
+	blocksPatience, pastPatience = 9, 1
 )
 
 // cacheLimits has the sizes up to which the caches may fill now.
@@ -27,7 +28,7 @@ type cacheLimits struct{ recent, blocks atomic.Int64 }
 // sizeCaches gives the caches as much of their shares as they are seen to use, until the node
 // stops. It also measures resources.writeRate.
 func (n *Node) sizeCaches() {
-	recent, blocks := pace.CacheSize{}, pace.CacheSize{Patience: blocksPatience}
+	var recent, blocks pace.CacheSize
 	limits, written := &n.cacheLimits, uint64(0)
 	limits.recent.Store(recentBytesLeast)
 	limits.blocks.Store(n.cfg.blockCacheBytes())
@@ -39,8 +40,11 @@ func (n *Node) sizeCaches() {
 			continue
 		}
 		least := max(n.space.storage().InUseBytes/storedPerIndex, cacheBytesMin)
-		use.Saved = 0 // these reads have not come to the engine
-		limits.blocks.Store(blocks.EndSecond(use, least, n.cfg.blockCacheBytes()))
+		if blocks.Patience = blocksPatience; use.Past > use.Missed {
+			blocks.Patience = pastPatience
+		}
+		reads := pace.CacheUse{Missed: use.Missed + use.Past} // the saved ones have not come here
+		limits.blocks.Store(blocks.EndSecond(reads, least, n.cfg.blockCacheBytes()))
 		n.engine.(engine.FileLister).LimitCache(limits.blocks.Load())
 	}
 }
@@ -53,6 +57,7 @@ func (n *Node) limitRecent(bytes int64) (use pace.CacheUse, written uint64) {
 			pool := w.Replicas().LimitCaches(int(bytes))
 			own := pool.TakeUse()
 			use.Saved, use.Missed = use.Saved+own.Saved, use.Missed+own.Missed
+			use.Past += own.Past
 			written += pool.Written().PutBytes
 		})
 	}

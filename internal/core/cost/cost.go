@@ -9,6 +9,8 @@ package cost
 const (
 	// Seek is the cost of looking up or writing a single key, or of moving an iterator.
 	Seek = 10
+	// ReadApart is the cost of reading a value that the engine keeps in a file of values.
+	ReadApart = 2 * Seek
 	// KeyBytes is how many bytes of keys and values cost as much as one more key.
 	KeyBytes = 128
 	// Slice is a time slice: what one task may spend before it yields to heartbeats and

@@ -5,7 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/pace"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // CachePool is the memory for the caches of all replicas of a goroutine. They evict as
@@ -37,7 +39,12 @@ func (p *CachePool) TakeUse() (use pace.CacheUse) {
 }
 
 // readCost returns what it takes to read a version from the engine, by a seek or else by a step.
-func readCost(find int64, v *version) int64 { return find + int64(len(v.Value)>>10) }
+func readCost(find int64, v *version) int64 {
+	if len(v.Value) < engine.ApartBytes {
+		return find
+	}
+	return max(find, cost.ReadApart) + int64(len(v.Value)>>10)
+}
 
 // Written counts applied writes.
 type Written struct {

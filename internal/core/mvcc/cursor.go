@@ -108,6 +108,8 @@ type engineCursor struct {
 	reverse bool
 	// ahead tells that iter has left the current key already.
 	started, ahead bool
+	// isReplaced tells that a forward cursor has passed newer versions of the current key.
+	isReplaced bool
 	// filling, if set, gets the newest version of each key that the cursor passes.
 	filling *filling
 	// prefix is the encoded current key; target and value are buffers.
@@ -150,6 +152,7 @@ func (c *engineCursor) move() (found bool, err error) {
 
 // forward moves to the newest visible version of the next key that has one.
 func (c *engineCursor) forward() (found bool, err error) {
+	c.isReplaced = false
 	for on := c.leave(); on; {
 		prefix, rev, err := keyspace.SplitVersionKey(c.iter.Key())
 		if err != nil {
@@ -171,7 +174,8 @@ func (c *engineCursor) forward() (found bool, err error) {
 		c.target = keyspace.AppendRevision(c.target, c.at)
 		prefix = c.target[:len(prefix)]
 		on = c.advance(c.target)
-		if c.ahead = on && c.layers.deleted && !bytes.HasPrefix(c.iter.Key(), prefix); c.ahead {
+		c.isReplaced = on && bytes.HasPrefix(c.iter.Key(), prefix)
+		if c.ahead = on && c.layers.deleted && !c.isReplaced; c.ahead {
 			return true, c.takeUnborn(prefix)
 		}
 	}

@@ -164,6 +164,13 @@ func (d *Derived) LiveKeys() (keys int64) {
 // CachedKeys returns the number of keys in the point cache.
 func (d *Derived) CachedKeys() int { return d.points.len() }
 
+// NoteHistory counts the read of a version for a watch.
+func (d *Derived) NoteHistory(read *kv.KeyValue) {
+	if read != nil {
+		d.points.pool.use.Past += readCost(cost.Seek, new(versionOf(read)))
+	}
+}
+
 // The methods below are for reads. There d may be nil, and then has nothing.
 
 func (d *Derived) index() *rangestat.Index {

@@ -46,7 +46,7 @@ func (c *storedCursor) next() bool {
 		case c.stored != nil:
 			if c.stored.next() {
 				c.current = c.stored.version()
-				c.ranges.pool.use.Missed += readCost(1, &c.current)
+				c.noteMiss()
 				return true
 			}
 			c.leaveEngine(true)
@@ -61,6 +61,15 @@ func (c *storedCursor) next() bool {
 		}
 	}
 	return false
+}
+
+// noteMiss counts the read of the current key in the engine.
+func (c *storedCursor) noteMiss() {
+	if use := &c.ranges.pool.use; c.stored.isReplaced {
+		use.Past += readCost(1, &c.current)
+	} else {
+		use.Missed += readCost(1, &c.current)
+	}
 }
 
 // enter starts the next part.

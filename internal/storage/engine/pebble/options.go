@@ -28,6 +28,9 @@ const (
 	bloomBitsPerKey = 10
 	blockBytes      = 8 << 10
 	indexBlockBytes = 64 << 10
+	// A block that is blockPercentLeast full takes no value that would overfill it. A read of one
+	// long value then does not bring another with it.
+	blockPercentLeast = 25
 	// syncBytes smooths out writing: the kernel is asked to write back after
 	// so many bytes instead of all at once.
 	syncBytes = 1 << 20
@@ -83,6 +86,7 @@ func pebbleOptions(opts Options, ev *events, r *reclaimer, s *scheduler) *pebble
 	for i := range o.Levels {
 		o.TargetFileSizes[i] = min(flushedBytes<<i, tableBytesMax)
 		o.Levels[i].BlockSize = blockBytes
+		o.Levels[i].BlockSizeThreshold = blockPercentLeast
 		o.Levels[i].IndexBlockSize = indexBlockBytes
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return compression }
