@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -26,15 +25,5 @@ func TestTransactionDeletesMoreThanItCanList(t *testing.T) {
 	})
 	if err != nil || resp.Results[0].Delete.Deleted != 3 {
 		t.Fatalf("%+v, %v", resp, err)
-	}
-}
-
-func TestTenantRefusesLongKey(t *testing.T) {
-	t.Parallel()
-	n := newTenantCluster(t, 1, DurabilityMemory).nodes[0]
-	put := kv.PutRequest{Key: make([]byte, kv.ShortKeyBytes+1)}
-	_, err := kv.Put(t.Context(), tenantOn(t, n, addTenant(t, n, 0)), put)
-	if !errors.Is(err, kv.ErrInvalid) {
-		t.Errorf("the put gives %v", err)
 	}
 }

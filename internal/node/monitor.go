@@ -61,6 +61,7 @@ func (m *monitor) facts() health.Facts {
 	m.mu.Unlock()
 	_, facts.Wall = m.node.wall.read()
 	facts.Crashed, facts.Unwritable = m.crashed.Load(), m.node.disks.unwritable()
+	facts.FullOfKeys = m.node.space.longKeys.isFull.Load()
 	facts.Backup = m.node.backups.Job()
 	facts.Data = m.node.comparer.dataFacts()
 	facts.Saturated = m.node.mapKeeper.rebalancer.saturated()
@@ -176,6 +177,7 @@ func (m *monitor) publish(in *health.Measured) {
 	m.compareClocks(cluster)
 	m.node.cfg.Timers.SetSync(cluster.SlowestSync())
 	m.node.delays.Store(new(cluster.Delays()))
+	m.node.space.longKeys.notePeers(cluster)
 	found := health.Find(cluster)
 	m.node.found.Store(&found)
 	if len(found)+len(before) > 0 {

@@ -40,6 +40,7 @@ type space struct {
 	logged bool
 
 	defragmentation defragmentation
+	longKeys        longKeys
 }
 
 // measurement is the disk space at one moment.
@@ -120,6 +121,7 @@ func (s *space) run(ticker *ticker) {
 			s.fail(err)
 		}
 		s.measureLag()
+		s.longKeys.measure(s.engine.(engine.FileLister), &s.cfg)
 		m := s.update()
 		if m.overQuota() && m.level == health.RoomAmple && time.Since(flushed) >= flushPause {
 			flushed = time.Now()

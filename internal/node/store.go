@@ -97,10 +97,8 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	req.Shape = nil // the core derives other requests from this one
-	// Long keys slow down the engine, which a tenant shares with its neighbors.
-	if s.tenant.IsTenant() && shape.PutKeyBytes > kv.ShortKeyBytes {
-		return kv.TxnResponse{}, kv.Invalid("a key is too long: a tenant's limit is %d bytes",
-			kv.ShortKeyBytes)
+	if err := s.space.longKeys.admit(shape.PutKeyBytes, s.tenant, s.cfg.MemoryBytes); err != nil {
+		return kv.TxnResponse{}, err
 	}
 	shards := func(m *placement.Map) []kv.ShardID { return putShards(m, &req) }
 	if err := s.checkRoom(shards); err != nil {

@@ -38,6 +38,8 @@ type testHooks struct {
 	prefetchMax time.Duration
 	// diskReads replaces the count of the operating system, for a disk that fs simulates.
 	diskReads func() int64
+	// boundsBytesMax replaces the constant, so that a few long keys fill a node.
+	boundsBytesMax int64
 	// closeMax replaces the constant: a busy machine looks like a disk that hangs.
 	closeMax time.Duration
 	// handoverMax replaces the two seconds: a busy machine looks like peers that hang.

@@ -18,6 +18,8 @@ type Facts struct {
 	// Disks has LogDisk and EngineDisk.
 	Disks [diskCount]Disk `json:"disks"`
 	Room  Room            `json:"room,omitzero"`
+	// FullOfKeys is true if long keys take all of the memory that the node has for them.
+	FullOfKeys bool `json:"full_of_keys,omitzero"`
 	// Unwritable is the error with which the node fails to create files, if it does.
 	Unwritable string `json:"unwritable,omitzero"`
 	// Crashed is true if the process before this one was killed, or has stopped by itself.

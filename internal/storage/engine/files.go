@@ -21,6 +21,9 @@ type FileLister interface {
 	Files() ([]File, error)
 	// CheckManifest verifies what lists them, as a start would. See File.Changes.
 	CheckManifest() error
+	// BoundsBytes returns the size of the first and the last key of all tables, which the engine
+	// keeps in memory. It is cheap unless tables have changed.
+	BoundsBytes() int64
 	// LimitCache sets the size of the block cache, up to Options.CacheBytes. Call it each second,
 	// from one goroutine: Pebble's memtables come and go, and take their memory from the cache.
 	LimitCache(bytes int64)

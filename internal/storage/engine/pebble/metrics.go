@@ -1,6 +1,8 @@
 package pebble
 
 import (
+	"weak"
+
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -23,6 +25,28 @@ func (e *Engine) DiskUsage() (bytes, inUse int64) {
 // has only the changes since it was opened.
 func filesBytes(m *pebble.Metrics) uint64 {
 	return m.DiskSpaceUsage() - m.BlobFiles.Local.LiveSize + m.BlobFiles.LiveSize
+}
+
+// measuredBounds is the result of BoundsBytes for a state of the tables, which it does not pin.
+type measuredBounds struct {
+	state any
+	bytes int64
+}
+
+// BoundsBytes implements engine.FileLister.
+func (e *Engine) BoundsBytes() int64 {
+	state := e.db.DebugCurrentVersion()
+	now := &measuredBounds{state: weak.Make(state)}
+	if last := e.bounds.Load(); last != nil && last.state == now.state {
+		return last.bytes
+	}
+	for _, level := range state.Levels {
+		for t := range level.All() {
+			now.bytes += int64(len(t.Smallest().UserKey) + len(t.Largest().UserKey))
+		}
+	}
+	e.bounds.Store(now)
+	return now.bytes
 }
 
 // SpanBytes implements engine.Engine.

@@ -69,6 +69,7 @@ type Engine struct {
 	closingSnapshots sync.WaitGroup
 	parts            partSizes
 	limit            cacheLimit
+	bounds           atomic.Pointer[measuredBounds]
 }
 
 var _ engine.Engine = (*Engine)(nil)

@@ -90,6 +90,8 @@ void rocks_reads(rocks_db* db, uint64_t counts[4]);
 // rocks_span_bytes is about what a span takes on disk.
 uint64_t rocks_span_bytes(rocks_db* db, const char* start, size_t ns, const char* end,
                           size_t ne);
+// rocks_bounds_bytes returns the size of the first and the last key of all live tables.
+uint64_t rocks_bounds_bytes(rocks_db* db);
 // rocks_tables lists the live tables in text: a line each of name, size, checksum of the file
 // in hexadecimal (- if unknown).
 rocks_result rocks_tables(rocks_db* db);

@@ -405,6 +405,14 @@ uint64_t rocks_span_bytes(rocks_db* d, const char* start, size_t ns, const char*
   return size;
 }
 
+uint64_t rocks_bounds_bytes(rocks_db* d) {
+  std::vector<LiveFileMetaData> tables;
+  d->db->GetLiveFilesMetaData(&tables);
+  uint64_t bytes = 0;
+  for (const auto& t : tables) bytes += t.smallestkey.size() + t.largestkey.size();
+  return bytes;
+}
+
 rocks_result rocks_tables(rocks_db* d) {
   std::vector<LiveFileMetaData> tables;
   d->db->GetLiveFilesMetaData(&tables);

@@ -65,6 +65,8 @@ type Engine struct {
 	iterators atomic.Int64
 	// tableBytes is the size at which an ingest starts another table.
 	tableBytes int
+	// boundsBytes is the last result of BoundsBytes, and boundsOf the state that it is of.
+	boundsBytes, boundsOf atomic.Int64
 }
 
 var _ engine.Engine = (*Engine)(nil)

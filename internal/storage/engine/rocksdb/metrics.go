@@ -28,6 +28,16 @@ func (e *Engine) number(name string) int64 {
 	return int64(C.rocks_number(e.db, text))
 }
 
+// BoundsBytes implements engine.FileLister.
+func (e *Engine) BoundsBytes() int64 {
+	state := e.number("current-super-version-number")
+	if e.boundsOf.Swap(state) != state && e.enter() == nil {
+		defer e.leave()
+		e.boundsBytes.Store(int64(C.rocks_bounds_bytes(e.db)))
+	}
+	return e.boundsBytes.Load()
+}
+
 // LimitCache implements engine.FileLister.
 func (e *Engine) LimitCache(bytes int64) {
 	if e.enter() == nil {
