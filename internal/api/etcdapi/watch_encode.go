@@ -36,14 +36,16 @@ const (
 // eventDeletion is mvccpb.DELETE. A put is 0, which is left out.
 const eventDeletion = 1
 
-// eventsMessage is a WatchResponse with encoded events.
+// eventsMessage is a WatchResponse with events.
 type eventsMessage struct {
 	standing kv.Standing
 	revision kv.Revision
 	id       int64
 	// more is true if another part of the response follows.
-	more   bool
+	more bool
+	// events are encoded. Those in plain follow them.
 	events []byte
+	plain  []kv.Event
 }
 
 // fragmentMarkBytes is the encoded size of more.
@@ -62,7 +64,7 @@ func (m *eventsMessage) append(b []byte) []byte {
 	if m.more {
 		b = appendVarintField(b, responseFragment, 1)
 	}
-	return append(b, m.events...)
+	return appendEvents(append(b, m.events...), m.plain)
 }
 
 func (m *eventsMessage) headerSize() int {
@@ -76,7 +78,7 @@ func (m *eventsMessage) headerSize() int {
 // size returns the encoded size.
 func (m *eventsMessage) size() int {
 	size := protowire.SizeTag(responseHeader) + protowire.SizeBytes(m.headerSize()) +
-		varintFieldSize(responseWatch, uint64(m.id)) + len(m.events)
+		varintFieldSize(responseWatch, uint64(m.id)) + len(m.events) + eventsSize(m.plain)
 	if m.more {
 		size += fragmentMarkBytes
 	}

@@ -126,7 +126,8 @@ func FuzzEncodedEvents(f *testing.F) {
 		r := random{rand.New(rand.NewPCG(seed, 0))}
 		m, events := r.message(), r.events(20)
 		empty := m
-		m.events = appendEvents(nil, events)
+		encoded := r.IntN(len(events) + 1)
+		m.events, m.plain = appendEvents(nil, events[:encoded]), events[encoded:]
 		want, err := proto.MarshalOptions{Deterministic: true}.Marshal(etcdMessage(&m, events))
 		if err != nil {
 			t.Fatal(err)

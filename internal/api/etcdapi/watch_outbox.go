@@ -38,7 +38,7 @@ func (o *outbox) put(message any) error {
 
 func (o *outbox) putEvents(m eventsMessage) error {
 	o.events = append(o.events, m)
-	o.bytes += headBytes + len(m.events)
+	o.bytes += headBytes + len(m.events) + eventsSize(m.plain)
 	if err := o.put(&o.events[len(o.events)-1]); err != nil || o.bytes < outboxBytesMax {
 		return err
 	}

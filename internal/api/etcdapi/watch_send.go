@@ -181,10 +181,19 @@ func (s *watchSender) sendEvents(w *watch, resp *kv.WatchResponse) error {
 	return nil
 }
 
+// longEventBytes is the size from which on an event is as quickly encoded as copied, so that a
+// shared encoding would only be one more copy.
+const longEventBytes = 1 << 10
+
 // sendMessage sends events of a response in one message.
 func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event, of *kv.WatchResponse) error {
 	var encoded *encodedEvents
 	if of.Complete == nil {
+		size := eventsSize(events)
+		if size >= longEventBytes*len(events) && size <= 2*outboxBytesMax {
+			m.plain = events
+			return s.out.putEvents(m)
+		}
 		encoded = s.api.events.encode(events)
 	}
 	if encoded == nil {
