@@ -4,7 +4,7 @@ package pace
 type CacheUse struct {
 	// Saved is what a cache has answered, and Missed what was read without it.
 	Saved, Missed int64
-	// Past is what was read of replaced versions and of the history, which that cache can't have.
+	// Past is what was read of replaced values, which that cache can't have.
 	Past int64
 }
 

@@ -188,7 +188,9 @@ func (c *engineCursor) addToCache() {
 		c.filling.full, c.filling = true, nil
 		return
 	}
-	c.filling.add(&c.current)
+	if c.filling.add(&c.current); c.filling.full {
+		c.filling = nil
+	}
 }
 
 // takeUnborn makes a key that was created after at the current one, as if it were deleted.
@@ -341,6 +343,13 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 		c.current = version{key: key, mod: rev, bare: true}
 		return nil
 	}
+	wantsHead := c.isReplaced && c.layers.keysOnly && c.layers.derived != nil && isLong(c.iter)
+	if wantsHead {
+		if v, known := c.layers.derived.head(c.iter.Key(), key); known {
+			c.prefix, c.current = append(c.prefix[:0], prefix...), v
+			return nil
+		}
+	}
 	stored, err := keyspace.ParseVersion(c.iter.Value())
 	if err != nil {
 		if failed := c.iter.Error(); failed != nil {
@@ -350,5 +359,8 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 	}
 	c.prefix = append(c.prefix[:0], prefix...)
 	c.current = version{key: key, mod: rev, Version: stored}
+	if wantsHead {
+		c.layers.derived.learnHead(c.iter.Key(), c.current)
+	}
 	return nil
 }

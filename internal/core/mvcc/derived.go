@@ -22,6 +22,9 @@ import (
 // caches nothing from the engine. It belongs to the goroutine that has its pool.
 type Derived struct {
 	points PointCache
+	// heads has replaced versions without their long values, by their keys in the engine. The
+	// engine would read the values too.
+	heads PointCache
 	// ranges and counts are nil if their bounds disable them.
 	ranges *rangeCache
 	counts *rangestat.Index
@@ -33,7 +36,7 @@ type Derived struct {
 
 // NewDerived returns the derived state of one replica. Call Reset before any other method.
 func NewDerived(pool *CachePool, counts rangestat.Bounds) *Derived {
-	d := &Derived{points: PointCache{pool: pool}, bounds: counts}
+	d := &Derived{points: PointCache{pool: pool}, heads: PointCache{pool: pool}, bounds: counts}
 	if pool.bounds.RangeBytesMax > 0 {
 		d.ranges = newRangeCache(pool)
 	}
@@ -129,6 +132,7 @@ func (d *Derived) Merge(end []byte, through kv.Revision, counts *rangestat.Index
 }
 
 func (d *Derived) clearCaches() {
+	d.heads.clear()
 	if d.points.clear(); d.ranges != nil {
 		d.ranges.clear()
 	}
@@ -163,13 +167,6 @@ func (d *Derived) LiveKeys() (keys int64) {
 
 // CachedKeys returns the number of keys in the point cache.
 func (d *Derived) CachedKeys() int { return d.points.len() }
-
-// NoteHistory counts the read of a version for a watch.
-func (d *Derived) NoteHistory(read *kv.KeyValue) {
-	if read != nil {
-		d.points.pool.use.Past += readCost(cost.Seek, new(versionOf(read)))
-	}
-}
 
 // The methods below are for reads. There d may be nil, and then has nothing.
 
@@ -232,4 +229,21 @@ func (d *Derived) peek(key []byte, mod kv.Revision) (v version, known bool) {
 		return v, false
 	}
 	return e.version(bytes.Clone(key)), true
+}
+
+// head returns the replaced version of key that is stored under a name, if heads has it.
+func (d *Derived) head(name, key []byte) (v version, known bool) {
+	e := d.heads.find(name)
+	if e == nil {
+		return v, false
+	}
+	v = e.version(key)
+	d.heads.pool.use.Saved += cost.ReadApart
+	return v, true
+}
+
+// learnHead caches a replaced version that was read without need for its value.
+func (d *Derived) learnHead(name []byte, v version) {
+	v.key = name
+	d.heads.learn(v, true, false)
 }

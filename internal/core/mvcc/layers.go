@@ -69,6 +69,8 @@ type layers struct {
 	counting bool
 	// lazy makes scan leave out values that need a read each. A longReader reads them.
 	lazy bool
+	// keysOnly tells that the caller of a lazy scan will not want those values.
+	keysOnly bool
 	// cleared are ranges that are empty below the overlay from a revision on.
 	cleared []Cleared
 	// last caches the last engine lookup, if set.

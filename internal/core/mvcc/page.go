@@ -132,7 +132,7 @@ func (p *page) next() kv.Range {
 // the others can be counted without reading them, and puts the rest of r back.
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 	countable, earlier := l.counts != nil && !p.onlyCounts(), len(p.response.KVs)
-	l.lazy, l.counting = true, p.onlyCounts()
+	l.lazy, l.keysOnly, l.counting = true, p.req.KeysOnly, p.onlyCounts()
 	long := longReader{layers: l, keys: r}
 	defer func() { err = errors.Join(err, long.close()) }()
 	for v, err := range l.scan(r, p.req.Reverse) {

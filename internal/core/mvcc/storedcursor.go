@@ -65,7 +65,7 @@ func (c *storedCursor) next() bool {
 
 // noteMiss counts the read of the current key in the engine.
 func (c *storedCursor) noteMiss() {
-	if use := &c.ranges.pool.use; c.stored.isReplaced {
+	if use := &c.ranges.pool.use; c.stored.isReplaced && !c.layers.keysOnly {
 		use.Past += readCost(1, &c.current)
 	} else {
 		use.Missed += readCost(1, &c.current)

@@ -231,8 +231,6 @@ func (f *eventFeed) readHistory(p *eventPoll, out *Output) bool {
 		if p.req.PrevKV {
 			event.Prev, err = f.previousVersion(&event)
 		}
-		f.derived.NoteHistory(&event.KV)
-		f.derived.NoteHistory(event.Prev)
 		events = append(events, event)
 		return sizeOf(&event), err
 	})

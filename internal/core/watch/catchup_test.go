@@ -194,7 +194,7 @@ func TestWatchesCreatedOneByOneShareCatchUps(t *testing.T) {
 		l.run(false)
 		events, passes := int(l.hub.Load().Events), l.walked/lag
 		if events != watches*lag/historyKeys || passes > 10+groupNarrowMax || l.asked > watches/5 {
-			t.Errorf("lag %d: %d events in %d passes over the history, and %d requests to the oracle",
+			t.Errorf("lag %d: %d events in %d passes, and %d requests to the oracle",
 				lag, events, passes, l.asked)
 		}
 	}

@@ -25,7 +25,7 @@ func (e *Engine) get(r pebble.Reader, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, wrapKey(e.events.valueDamage(err), "get", key)
 	}
-	out := append(make([]byte, 0, len(value)), value...)
+	out := append([]byte{}, value...) // this clears no memory first
 	return out, wrapKey(closer.Close(), "get", key)
 }
 
