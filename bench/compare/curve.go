@@ -19,8 +19,8 @@ type curveFlag struct {
 }
 
 var curveFlags = []string{
-	"keys", "versions", "value-bytes", "clients", "connections", "shards", "idle-shards",
-	"nodes", "watchers", "round-trip-ms",
+	"keys", "key-bytes", "versions", "value-bytes", "clients", "connections", "shards",
+	"idle-shards", "nodes", "watchers", "round-trip-ms",
 }
 
 // add takes a value of --curve.
