@@ -40,10 +40,10 @@ func (p *CachePool) TakeUse() (use pace.CacheUse) {
 
 // readCost returns what it takes to read a version from the engine, by a seek or else by a step.
 func readCost(find int64, v *version) int64 {
-	if bytes := len(v.key) + len(v.Value); bytes >= engine.ApartBytes {
-		return max(find, cost.ReadApart) + int64(bytes>>10)
+	if len(v.Value) < engine.ApartBytes {
+		return find
 	}
-	return find
+	return max(find, cost.ReadApart) + int64(len(v.Value)>>10)
 }
 
 // Written counts applied writes.
