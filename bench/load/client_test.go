@@ -38,7 +38,7 @@ func TestWorkloadsOnEtcd(t *testing.T) {
 		slices.ContainsFunc(all.Kvs, func(kv *mvccpb.KeyValue) bool { return kv.Version != 1 }) {
 		t.Fatalf("Fill has not put each key once: %v", err)
 	}
-	for _, w := range append(Workloads(shape), queries(shape)...) {
+	for _, w := range append(queries(shape), Workloads(shape)...) { // some of the latter compact
 		w.Rate = 1000 // so that calls are due, however slow the machine is
 		result, err := client.Run(t.Context(), &w, 50*time.Millisecond)
 		if err != nil || result.Latency.Quantile(0.5) <= 0 {
