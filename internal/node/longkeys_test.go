@@ -41,10 +41,11 @@ func TestLongKeysFillTheirShare(t *testing.T) {
 	c.awaitAll()
 	long := kv.PutRequest{Key: bytes.Repeat([]byte("z"), 2*longKeyBytes), Value: []byte("v")}
 	c.put(0, string(long.Key), "v")
-	for _, n := range c.nodes {
-		if err := n.engine.Flush(); err != nil {
-			t.Fatal(err)
-		}
+	// Where tables end is up to the engine, but a key above all others ends one.
+	e := c.nodes[0].engine
+	b := e.NewBatch()
+	if err := errors.Join(b.Set(long.Key, nil), b.Commit(), e.Flush()); err != nil {
+		t.Fatal(err)
 	}
 	for i, n := range c.nodes {
 		c.await("a refusal", func() error {
